@@ -38,6 +38,10 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		isPassed := func(n verdict.Note) bool { return n.Area == verdict.WayBack && n.Level == verdict.Pass }
 		check.Items = append(slices.DeleteFunc(slices.Clone(check.Items), isPassed), owed...)
 	}
+	if split := m.failovers.SplitItems(name); len(split) > 0 {
+		isPassed := func(n verdict.Note) bool { return n.Area == verdict.ExactlyOnce && n.Level == verdict.Pass }
+		check.Items = append(slices.DeleteFunc(slices.Clone(check.Items), isPassed), split...)
+	}
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

@@ -61,7 +61,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.producers = adopter.NewFollower(link, r.copiers, r.health.IsSilent)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, exactlyonce.Source{
 		IsWiped: r.metadata.IsWiped, IsSilent: r.health.IsSilent, TxnTopics: r.producers.TxnTopics, Commits: r.producers.Commits,
-		HasNoTransactions: r.producers.IsUnused,
+		HasNoTransactions: r.producers.IsUnused, Outputs: r.producers.Outputs, Undiscovered: r.metadata.Undiscovered,
 	})
 	r.monitor = newMonitor(r)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.monitor, r.groups.WaitingNotes)

@@ -158,7 +158,10 @@ func (m *Mirrors) promoterOf(name string) *failover.Promoter {
 
 func (m *Mirrors) rewindableOf(name string) *rewind.Mirror {
 	if r := m.run(name); r != nil {
-		return &rewind.Mirror{Copiers: r.copiers, Groups: r.groups, Transactional: r.history.TransactionalGroups}
+		return &rewind.Mirror{
+			Copiers: r.copiers, Groups: r.groups, Transactional: r.history.TransactionalGroups,
+			SampledAt: r.history.SampledAt, WithoutTailAt: r.watch.WithoutTailAt,
+		}
 	}
 	return nil
 }

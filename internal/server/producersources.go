@@ -25,6 +25,14 @@ func (p producerSources) sequenceGap(g partition.SequenceGap) {
 	}
 }
 
+func (p producerSources) promotedEnd(ctx context.Context, tp types.TopicPartition) (types.Offset, error) {
+	s := p.b.services.Load()
+	if s == nil || s.mirrors == nil {
+		return 0, errors.New("the mirrors have not started yet")
+	}
+	return s.mirrors.Rewinds().PromotedEnd(ctx, tp)
+}
+
 func (p producerSources) reexamine(
 	ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID,
 ) (bool, error) {

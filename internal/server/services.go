@@ -112,7 +112,7 @@ func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.Parti
 // newGroups makes the group coordinator, which leads nothing yet.
 func (b *Broker) newGroups() *coordinator.Coordinator {
 	o := coordinator.Options{Node: b.coordinating(), Config: coordinator.ConfigOf(b.cfg), Fresh: b.session.FreshImage, HighWatermark: b.partitions.HighWatermark}
-	o.Current = b.cfg.Current
+	o.Current, o.PromotedEnd = b.cfg.Current, producerSources{b}.promotedEnd
 	o.Config.Group.Ageing = expiryRules(b).Offset
 	if v := b.opts.virtual; v != nil {
 		o.Random, o.Rules = v.Random, v.Rules.Groups

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -142,6 +143,63 @@ func TestExactlyOnceFromAnotherNodesHistory(t *testing.T) {
 	node := c.Restart(t, 3)
 	awaitSyncNote(t, node, "transactions", "checksum mismatch")
 	requireOffsetsMatchOutput(t, node)
+}
+
+func TestTransactionsInTwoMirrorsNeedAPlan(t *testing.T) {
+	t.Parallel()
+	src, standby := harness.StartBroker(t, fewOffsets), startStandby(t, fewOffsets)
+	run := terminal(t, standby)
+	for name, topic := range map[string]string{"m": "in", "output": "out", "other": "unrelated"} {
+		src.CreateTopic(t, topic, 1, nil)
+		run(0, "", "mirror", "create", name, "--source", src.Addr, "--topics", topic, "-c", "mirror.transaction.sample.ms=10")
+	}
+	src.Produce(t, "in", 0, harness.Values("a", 5)...)
+	stop := testCopier.Start(t, []string{src.Addr})
+	awaitGroupAt(t, standby, "copier", "in", 5)
+	stop()
+	awaitNote(t, standby, verdict.Fail, "topics of another mirror: out")
+	src.Stop(t)
+	for _, name := range []string{"m", "output"} {
+		if _, err := standby.Mirrors().FailoverConsistent(harness.Context(t), name, nil, ""); !errors.Is(err, mirrorstatus.ErrPlan) {
+			t.Fatalf("the failover of %s: %v", name, err)
+		}
+	}
+	requireText(t, run(1, "", "mirror", "failover", "m", "--yes"), "can repeat or skip records", "--plan")
+	p, err := standby.Mirrors().Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{Failover: true})
+	must.NoError(t, err)
+	run(3, "", "mirror", "failover", "m", "--yes", "--plan", p.Plan)
+	_, err = standby.Mirrors().FailoverOf(harness.Context(t), "other",
+		mirrorstatus.FailoverOrder{Consistent: true, GroupsAhead: mirrorstatus.GroupsReread})
+	must.NoError(t, err)
+}
+
+func TestATransactionWithOutputInAnUndiscoveredTopicIsDropped(t *testing.T) {
+	t.Parallel()
+	src := harness.StartBroker(t, fewOffsets)
+	standby := startStandby(t, fewOffsets, harness.WithSetting("mirror.metadata.refresh.ms", "3600000"))
+	src.CreateTopic(t, "in", 1, nil)
+	src.CreateTopic(t, "out", 1, nil)
+	process := func(c copier.Copier, to int64) {
+		src.Produce(t, "in", 0, harness.Values("v", 5)...)
+		defer c.Start(t, []string{src.Addr})()
+		awaitGroupAt(t, src, "copier", "in", to)
+	}
+	process(testCopier, 5)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
+	awaitSyncNote(t, standby, "transactions", "commit in transactions: copier")
+	awaitSyncNote(t, standby, "producers", "; 1 transactional ids")
+	src.CreateTopic(t, "new", 1, nil)
+	redirected := testCopier
+	redirected.Output = "new"
+	process(redirected, 10)
+	awaitGroupAt(t, standby, "copier", "in", 10)
+	if _, exists := standby.Image().TopicByName("new"); exists {
+		t.Fatal("the mirror has found the topic")
+	}
+	requireMessage(t, failover(t, standby), "records that may be missing in new-0")
+	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != 5 {
+		t.Errorf("the group is at %d with 5 output records", at)
+	}
 }
 
 func TestExactlyOnceKeepsPurgedInput(t *testing.T) {

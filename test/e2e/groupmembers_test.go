@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
+	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -25,15 +28,16 @@ type reader struct {
 	*kgo.Client
 	// next is the offset after the last record that it has read. from is the first one since it lost its partitions.
 	next, from atomic.Int64
+	isLost     atomic.Bool
 }
 
 func startReader(t *testing.T, b *harness.Broker, group, topic string, opts ...kgo.Opt) *reader {
-	r, isLost := &reader{}, new(atomic.Bool)
+	r := &reader{}
 	r.from.Store(-1)
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(b.Addr), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 		kgo.HeartbeatInterval(50 * time.Millisecond), kgo.FetchMaxWait(50 * time.Millisecond),
-		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { isLost.Store(true) }),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { r.isLost.Store(true) }),
 	}, opts...)...)
 	must.NoError(t, err)
 	r.Client = client
@@ -41,7 +45,7 @@ func startReader(t *testing.T, b *harness.Broker, group, topic string, opts ...k
 	polling.Go(func() {
 		for t.Context().Err() == nil {
 			client.PollFetches(t.Context()).EachRecord(func(record *kgo.Record) {
-				if isLost.Load() {
+				if r.isLost.Load() {
 					r.from.CompareAndSwap(-1, record.Offset)
 				}
 				r.next.Store(record.Offset + 1)
@@ -196,6 +200,60 @@ func TestAReaderBeyondTheConsistentPointGoesBack(t *testing.T) {
 	if at := committed(t, standby.Admin(t), "dashboard", "tx", 0); at > 5 {
 		t.Errorf("the group is at %d", at)
 	}
+}
+
+func TestALateCommitOfATruncatedOffsetGoesToThePoint(t *testing.T) {
+	t.Parallel()
+	source, standby := newTxnSource(t, 3), startStandby(t, fewOffsets)
+	source.halfMirrored(t)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: quickSamples})
+	awaitPlannedCuts(t, standby, 5, 5, 5)
+	awaitEnd(t, standby, "tx", 0, 7)
+	failover(t, standby)
+	commit(t, standby.Admin(t), "dashboard", "tx", 7)
+	if at := committed(t, standby.Admin(t), "dashboard", "tx", 0); at != 5 {
+		t.Errorf("the group is at %d, and would skip the first new records", at)
+	}
+	standby.Produce(t, "tx", 0, "new")
+	commit(t, standby.Admin(t), "dashboard", "tx", 7)
+	if at := committed(t, standby.Admin(t), "dashboard", "tx", 0); at != 7 {
+		t.Errorf("the group has read a new record, and is at %d", at)
+	}
+}
+
+func TestAReaderOfARecordThatArrivesDuringThePromotionGoesBack(t *testing.T) {
+	t.Parallel()
+	source, c := harness.StartBroker(t, fewOffsets), harness.StartCluster(t, 1, append(slices.Clone(quick), fewOffsets)...)
+	standby := c.Nodes[1]
+	source.CreateTopic(t, "in", 1, nil)
+	source.CreateTopic(t, "out", 1, nil)
+	source.Produce(t, "in", 0, harness.Values("a", 5)...)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: quickSamples})
+	stop := testCopier.Start(t, []string{source.Addr})
+	awaitSyncNote(t, standby, "transactions", "commit in transactions: copier")
+	awaitGroupAt(t, standby, "copier", "in", 5)
+	stop()
+	own := startReader(t, standby, "dashboard", "in")
+	own.awaitNext(t, 5)
+	must.NoError(t, own.CommitUncommittedOffsets(harness.Context(t)))
+
+	held, release := c.Stores[1].Keep(func(txn metastore.Txn) bool {
+		return slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return bytes.Contains(op.Value, []byte(`"restored":true`)) })
+	})
+	done := make(chan error, 1)
+	go func() {
+		_, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", []string{"in", "out"}, "")
+		done <- err
+	}()
+	harness.Eventually(t, "the failover has restored the offsets", func() bool { return held() > 0 })
+	source.Produce(t, "in", 0, "beyond the point")
+	own.awaitNext(t, 6)
+	release()
+	err, _ := harness.Receive(t, "the failover ends", done)
+	must.NoError(t, err)
+	harness.Eventually(t, "the member has joined again", func() bool { return own.isLost.Load() })
+	standby.Produce(t, "in", 0, "new")
+	own.requireRestartAt(t, 5)
 }
 
 func TestMembersWaitForAConsistentPointButNotForever(t *testing.T) {

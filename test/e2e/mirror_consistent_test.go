@@ -23,25 +23,26 @@ import (
 // producers would, each record where and when the test wants it.
 type txnSource struct {
 	*harness.Broker
+	topic      string
 	partitions int32
 }
 
 func newTxnSource(t *testing.T, partitions int32) txnSource {
 	t.Helper()
-	s := txnSource{Broker: harness.StartBroker(t), partitions: partitions}
+	s := txnSource{Broker: harness.StartBroker(t), topic: "tx", partitions: partitions}
 	s.CreateTopic(t, "tx", partitions, nil)
 	return s
 }
 
 func (s txnSource) append(t *testing.T, number int32, raw []byte) {
 	t.Helper()
-	topic, ok := s.Image().TopicByName("tx")
+	topic, ok := s.Image().TopicByName(s.topic)
 	if !ok {
-		t.Fatal("no topic tx")
+		t.Fatal("no topic " + s.topic)
 	}
 	p, ok := s.Partition(topic.Record.ID, number)
 	if !ok {
-		t.Fatalf("no number tx-%d", number)
+		t.Fatalf("no partition %s-%d", s.topic, number)
 	}
 	err := p.Do(harness.Context(t), func(o *partition.Owned) error {
 		rec, _ := o.Record()

@@ -325,6 +325,75 @@ func TestTopicsThatFailOverSeparatelySetGroupsBack(t *testing.T) {
 	}
 }
 
+func TestOutputThatHasFailedOverEarlierSetsGroupsBack(t *testing.T) {
+	t.Parallel()
+	for name, isLinkLost := range map[string]bool{"behind": true, "caught up": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSplitSource(t, 1, harness.WithSetting("mirror.watch.source.ms", "50"))
+			processed := 20
+			if isLinkLost {
+				s.loseLink(t, 0)
+				processed = 50
+			}
+			run := terminal(t, s.standby.Nodes[1])
+			run(0, "", "mirror", "failover", "m", "--topic", "out", "--topic", countsChangelog, "--yes")
+			s.process(t, processed, 60)
+			s.source.Stop(t)
+			run(0, "", "mirror", "failover", "m", "--yes")
+			s.requireOffsets(t, 20, 20)
+		})
+	}
+}
+
+func TestAnEarlierFailoverWithoutATailNeedsNoChoice(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1, harness.WithSetting("mirror.watch.source.ms", "50"))
+	standby := s.standby.Nodes[1]
+	terminal(t, standby)(0, "", "mirror", "failover", "m", "--topic", "out", "--yes")
+	s.ahead.Add(int64(2 * restorepoint.MaxRewind))
+	s.near.Produce(t, "in", 0, "v")
+	commit(t, s.near.Admin(t), "copier", "in", 21)
+	awaitGroupAt(t, standby, "copier", "in", 21)
+	harness.Eventually(t, "the watch has confirmed the offset", func() bool {
+		return len(standby.Mirrors().Rewinds().Preview(harness.Context(t), rewind.Scope{Mirror: "m"})) == 0
+	})
+}
+
+func TestARestartedLeaderDatesAnOldConsistentPoint(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	now := func() types.Millis { return types.Millis(time.Now().UnixMilli() + ahead.Load()) }
+	source := newTxnSource(t, 3)
+	standby := startStandby(t, append(quickHistory(), fewOffsets, harness.WithOptions(server.Options{Now: now}))...)
+	source.CreateTopic(t, "in", 1, nil)
+	source.Produce(t, "in", 0, harness.Values("v", 30)...)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: quickSamples})
+	advance := func(offset int64) {
+		commit(t, source.Admin(t), "plain", "in", offset)
+		awaitGroupAt(t, standby, "plain", "in", offset)
+		read := now()
+		harness.Eventually(t, "the history has the offset", func() bool { return standby.Mirrors().Rewinds().Progress("m").Copied > read+500 })
+	}
+	source.data(t, 7, 0, 0, "whole", 0, 1, 2)
+	source.commit(t, 7, 1, 0, 1, 2)
+	advance(10)
+	source.data(t, 7, 1, 0, "half", 0, 1, 2)
+	source.commit(t, 7, 2, 0, 1)
+	awaitPlannedCuts(t, standby, 30, 5, 5, 5)
+	advance(20) // the output of these records follows the marker
+	ahead.Add(int64(3 * restorepoint.MaxRewind))
+	advance(30)
+	source.Stop(t)
+	standby = standby.Restart(t)
+	run := terminal(t, standby)
+	requireText(t, run(1, "", "mirror", "failover", "m", "--yes"), "reread up to 20 records")
+	run(0, "", "mirror", "failover", "m", "--yes", "--groups-ahead", "reread")
+	if at := committed(t, standby.Admin(t), "plain", "in", 0); at != 10 {
+		t.Errorf("the group is at %d", at)
+	}
+}
+
 // loseOutputOfAnotherMirror mirrors the input as m, and the rest as output, which then misses the last records.
 func loseOutputOfAnotherMirror(t *testing.T, nodes int) *splitSource {
 	s := newSplitSource(t, nodes)

@@ -240,6 +240,31 @@ func TestOneMirroredMarkerCommitsTheWholeTransaction(t *testing.T) {
 	})
 }
 
+func TestAKeptTransactionIsCommittedIfThePointTruncatesItsOnlyMarker(t *testing.T) {
+	t.Parallel()
+	transactionVersions(t, func(t *testing.T, v2 bool) {
+		a, b, _ := adoptionPair(t, 1)
+		earlier, sink := txnSource{Broker: a.any(), topic: backTopic}, startRawProducer(t, a, "sink-0-0", v2)
+		earlier.data(t, 7, 0, 0, "half", 0, 1)
+		earlier.commit(t, 7, 1, 0)
+		sink.writeBoth(sink.id)
+		markerEpoch := sink.epoch
+		if v2 {
+			markerEpoch++
+		}
+		writeFirstMarker(t, a, sink.producer, markerEpoch)
+		awaitEqual(t, a, b, 2)
+		awaitStateRead(t, a, b, 1)
+		st, err := b.any().Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+		must.NoError(t, err)
+		requireMessage(t, st, "commits the parts that it keeps")
+
+		startRawProducer(t, b, sink.id, v2) // the job restarts from a later checkpoint
+		b.write(t, 2, "last", 1)
+		awaitStable(t, b.addresses(), backTopic, sink.id, "first-0-0", "first-1-0", "last-0-0", "last-1-0")
+	})
+}
+
 // In an epoch with several transactions, the marker could be an earlier one's.
 func TestAmbiguousMarkerIsReported(t *testing.T) {
 	t.Parallel()

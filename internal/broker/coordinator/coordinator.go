@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"tidemark/internal/broker/api"
@@ -27,6 +28,8 @@ type Options struct {
 	// HighWatermark returns that of a local replica which matches its leader. Mirrored
 	// offsets do not pass it, because a clean election can lose the records above it.
 	HighWatermark func(id types.TopicID, partition int32) (types.Offset, bool)
+	// PromotedEnd asks a partition's leader for its log end, without what a consistent failover truncates. It may be nil.
+	PromotedEnd func(context.Context, types.TopicPartition) (types.Offset, error)
 	// Rules switches rules off; only the simulator sets it.
 	Rules Rules
 	// Random fills b with what nobody can guess; nil: the system's.
@@ -46,6 +49,8 @@ type Coordinator struct {
 	// topics is what the newest image that was looked at says of topics.
 	topics     atomic.Pointer[topicsView]
 	forgetting forgetting
+	// promotedEnds has the last result of PromotedEnd for each promotedLog.
+	promotedEnds sync.Map
 }
 
 var _ api.Groups = (*Coordinator)(nil)

@@ -129,8 +129,12 @@ func (c *Coordinator) Leave(ctx context.Context, ev group.Leave) group.LeaveResp
 
 // Commit implements api.Groups.
 func (c *Coordinator) Commit(ctx context.Context, ev group.Commit) group.CommitResponse {
+	offsets, code := c.withoutTruncated(ctx, ev.Offsets)
+	if code != errcode.None {
+		return group.CommitResponse{Code: code}
+	}
 	return c.change(ctx, ev.Group, func(id group.RequestID) group.Event {
-		ev.Request = id
+		ev.Request, ev.Offsets = id, offsets
 		return ev
 	})
 }

@@ -47,8 +47,12 @@ func (c *Coordinator) CommitTxn(ctx context.Context, ev group.TxnCommit) group.C
 	if c.o.Rules.OffsetsAtOnce {
 		return c.Commit(ctx, ev.Commit)
 	}
+	offsets, code := c.withoutTruncated(ctx, ev.Offsets)
+	if code != errcode.None {
+		return group.CommitResponse{Code: code}
+	}
 	return c.change(ctx, ev.Group, func(id group.RequestID) group.Event {
-		ev.Request = id
+		ev.Request, ev.Offsets = id, offsets
 		return ev
 	})
 }

@@ -266,6 +266,8 @@ type PromotionRecord struct {
 	// the promoted log lacks; 0 if it lacked none, or that is not known.
 	MissingMs types.Millis `json:"missingMs,omitempty"`
 	At        types.Millis `json:"at"`
+	// CompleteAt is the last time at which the source is known to have had nothing beyond LogEnd, or 0.
+	CompleteAt types.Millis `json:"completeAt,omitempty" level:"14"`
 	// PromotedEpoch is the leader epoch that the promotion began.
 	PromotedEpoch types.LeaderEpoch `json:"promotedEpoch"`
 	// EndBefore is the log end before a consistent cut took records above LogEnd; 0 if none was cut.

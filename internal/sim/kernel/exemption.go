@@ -35,9 +35,6 @@ const (
 	LeaderEpochReused  Exemption = "known defect: a leader epoch is assigned again after a rollback"
 )
 
-// CommittedLate is an exemption for a known defect: a coordinator accepts an offset that a truncation has just removed.
-const CommittedLate Exemption = "known defect: a commit that was under way follows a consistent failover's truncation"
-
 // DeliveredByFormerLeader is an exemption for a known defect: a leader without its lease acquires from its own state.
 const DeliveredByFormerLeader Exemption = "known defect: a former leader delivers a share group's acknowledged record"
 

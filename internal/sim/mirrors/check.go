@@ -45,10 +45,8 @@ type arbiter struct {
 	// committed is when a consumer of a group last committed.
 	committed  map[string]time.Duration
 	ownCommits map[string]*ownCommit
-	// lateCommits were under way while a consistent failover truncated their offsets.
-	lateCommits map[committedOffset]bool
-	writes      int
-	cuts        int
+	writes     int
+	cuts       int
 	// drillWrites is when a record of a drill's partition was last acknowledged.
 	drillWrites map[meta.PartitionID]time.Duration
 }
@@ -75,7 +73,7 @@ func newArbiter(w *world) *arbiter {
 	return &arbiter{
 		w: w, orchard: newOrchard(w), writers: map[writerKey]siteServer{}, attempts: map[uint32][]attempt{}, issued: map[string]time.Duration{}, asking: map[string]int{}, accepted: map[string]time.Duration{}, derived: map[derivedEntry]timeline.List{},
 		begun: map[string]time.Duration{}, plans: map[string]status.PartitionPlan{}, committed: map[string]time.Duration{},
-		ownCommits: map[string]*ownCommit{}, lateCommits: map[committedOffset]bool{},
+		ownCommits: map[string]*ownCommit{},
 	}
 }
 

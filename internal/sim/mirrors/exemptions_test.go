@@ -59,19 +59,6 @@ var exemptionCases = []struct {
 		s.keepsPromised(s.m, s.h, &siteLog{}, 1)
 		return true
 	}},
-	{kernel.CommittedLate, func(s scene, within bool) bool {
-		promote := func() {
-			promotions := []meta.PromotionRecord{{At: 1, LogEnd: 44}}
-			s.records[meta.PartitionID{Topic: s.c.TopicID()}] = &meta.PartitionRecord{Writable: true, Promotions: promotions}
-		}
-		if !within {
-			promote()
-		}
-		commit := s.a.beginCommit(s.c, "g", 0, 47)
-		promote()
-		s.a.endCommit("g", commit, 47)
-		return s.a.wasLate(committedOffset{"g", 0, 47})
-	}},
 	{kernel.GapAccepted, func(s scene, within bool) bool {
 		s.records[s.h.ID] = &meta.PartitionRecord{Leader: s.m.ID, Mirror: &meta.MirrorState{Name: "m"}}
 		s.a.accepted[s.c.ID+"m"] = 5

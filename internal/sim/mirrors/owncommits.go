@@ -3,7 +3,6 @@ package mirrors
 import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/sim/kernel"
 )
 
 // ownCommit is a group's newest commit, made beyond the end at which a partition was promoted.
@@ -32,25 +31,6 @@ func (a *arbiter) beginCommit(c *site, name string, number int32, at types.Offse
 	}
 	a.committed[name] = a.w.k.Now
 	return commit
-}
-
-type committedOffset struct {
-	group     string
-	partition int32
-	offset    types.Offset
-}
-
-// endCommit notes a commit that began before a promotion, and has reached its coordinator only afterwards.
-func (a *arbiter) endCommit(name string, commit *ownCommit, at types.Offset) {
-	now, promoted := commit.site.promotionOf(commit.partition)
-	if promoted && now.At != commit.promotion.At && at > now.LogEnd {
-		a.lateCommits[committedOffset{name, commit.partition, at}] = true
-	}
-}
-
-// wasLate reports whether an offset beyond the log end is from such a commit.
-func (a *arbiter) wasLate(o committedOffset) bool {
-	return a.w.k.Exempts(kernel.CommittedLate, a.lateCommits[o])
 }
 
 // checkNotRewound is GroupNotRewound: a group that has read past a promotion is not set back to it.

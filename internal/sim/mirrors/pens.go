@@ -176,7 +176,6 @@ func (w *world) commitAs(d kernel.Dice, m *cluster.Machine, name string, number 
 				r := to.Node.Groups().Commit(to.Node.Context(), group.Commit{Group: name, Generation: -1, Offsets: []group.CommitOffset{{
 					Topic: cluster.TopicName, TopicID: t.ID, Partition: number, Offset: at, LeaderEpoch: types.NoLeaderEpoch, Retention: -1,
 				}}})
-				w.check.endCommit(name, own, at)
 				own.acknowledged = late && r.Code == 0 && len(r.Partitions) == 1 && r.Partitions[0] == 0
 			})
 		}

@@ -362,8 +362,7 @@ func (a *arbiter) compareGroup(c *site, m *cluster.Machine, name string) {
 		if acknowledged && own == a.ownCommits[name] && o.Topic == cluster.TopicName && o.Partition == own.partition {
 			a.checkNotRewound(name, own, o.Offset)
 		}
-		isAhead := ok && still && o.Topic == cluster.TopicName && o.Offset > max(from, to)
-		if isAhead && !a.wasLate(committedOffset{name, o.Partition, o.Offset}) {
+		if ok && still && o.Topic == cluster.TopicName && o.Offset > max(from, to) {
 			a.fail("GroupNotAhead", "%s: group %s has committed %d of partition %d, whose log ends at %d", m.Name, name, o.Offset, o.Partition, to)
 		}
 	}

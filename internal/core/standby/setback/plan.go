@@ -28,16 +28,29 @@ func (s Survey) Plan(earlier ...Progress) Plan { return s.PlanFor(s.LastRead(ear
 func (s Survey) PlanFor(readAt types.Millis, earlier ...Progress) Plan {
 	plan := Plan{ReadAt: readAt}
 	for _, tp := range s.Partitions {
-		stale := Stale{tp, s.copied(tp, earlier, plan.ReadAt)}
-		switch {
-		case stale.Copied >= plan.ReadAt:
-		case stale.Copied > 0 && plan.ReadAt-stale.Copied <= restorepoint.MaxRewind:
-			plan.Recent = append(plan.Recent, stale)
-		default:
-			plan.Old = append(plan.Old, stale)
-		}
+		plan.Consider(tp, s.copied(tp, earlier))
 	}
 	return plan
+}
+
+// Consider adds a partition that is complete up to a time, if that makes it stale.
+func (p *Plan) Consider(tp types.TopicPartition, copied types.Millis) {
+	switch {
+	case copied >= p.ReadAt:
+	case copied > 0 && p.ReadAt-copied <= restorepoint.MaxRewind:
+		p.Recent = append(p.Recent, Stale{tp, copied})
+	default:
+		p.Old = append(p.Old, Stale{tp, copied})
+	}
+}
+
+// LastContact returns the latest time at which the mirror is known to have read from the source.
+func (s Survey) LastContact(earlier ...Progress) types.Millis {
+	at := s.LastRead(earlier...)
+	for _, tp := range s.Partitions {
+		at = max(at, s.copied(tp, earlier))
+	}
+	return at
 }
 
 // Stale returns all stale partitions.

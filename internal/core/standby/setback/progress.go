@@ -3,7 +3,6 @@
 package setback
 
 import (
-	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 
@@ -56,7 +55,7 @@ func Advance(s Survey, earlier ...Progress) Progress {
 	next := Progress{ReadAt: s.LastRead(earlier...)}
 	newest, times := next.ReadAt, make([]types.Millis, len(s.Partitions))
 	for i, tp := range s.Partitions {
-		times[i] = s.copied(tp, earlier, next.ReadAt)
+		times[i] = s.copied(tp, earlier)
 		newest = max(newest, times[i])
 	}
 	for i, tp := range s.Partitions {
@@ -79,10 +78,10 @@ func (s Survey) LastRead(earlier ...Progress) types.Millis {
 }
 
 // copied returns the time up to which a partition is complete, or 0.
-func (s Survey) copied(tp types.TopicPartition, earlier []Progress, readAt types.Millis) types.Millis {
+func (s Survey) copied(tp types.TopicPartition, earlier []Progress) types.Millis {
 	r := s.Reports[tp]
 	at := max(r.Copied, 0)
-	if r.Truncated && at > 0 {
+	if r.Truncated {
 		return at
 	}
 	for _, p := range earlier {
@@ -91,9 +90,6 @@ func (s Survey) copied(tp types.TopicPartition, earlier []Progress, readAt types
 		} else {
 			at = max(at, p.Copied)
 		}
-	}
-	if r.Truncated { // a restarted leader cannot date the point, so groups go back as far as they may without a choice
-		return max(min(at, readAt-restorepoint.MaxRewind), 0)
 	}
 	return at
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 
@@ -55,7 +54,7 @@ func TestPlanFindsStalePartitions(t *testing.T) {
 		"never copied":                    {survey(Report{}).Plan(), Plan{Old: []Stale{{output, 0}}}},
 		"created since a survey":          {survey(Report{}).Plan(Progress{Copied: now - 20_000}), recent(20_000)},
 		"truncated to a point":            {survey(Report{Copied: now - 9000, Truncated: true}).Plan(caughtUp), recent(9000)},
-		"truncated after a restart":       {survey(Report{Truncated: true}).Plan(caughtUp), recent(restorepoint.MaxRewind)},
+		"truncated at an unknown time":    {survey(Report{Truncated: true}).Plan(caughtUp), Plan{Old: []Stale{{output, 0}}}},
 		"on a clock that differs":         {restarted.Plan(silent.Shifted(5)), recent(1995)},
 	} {
 		if !slices.Equal(c.got.Recent, c.want.Recent) || !slices.Equal(c.got.Old, c.want.Old) {

@@ -231,5 +231,17 @@ func (l *CommitLog) Lookup(producers []types.ProducerID, coordinatorOf func(type
 	return out
 }
 
+// Outputs visits the partitions of the commits that each producer has decided since a time. For any time but 0, it
+// leaves out those of the first read, whose age is unknown.
+func (l *CommitLog) Outputs(since types.Millis, visit func(types.ProducerID, types.TopicPartition)) {
+	for id, p := range l.producers {
+		for tp, list := range p.byPartition {
+			if last := list[len(list)-1]; since == 0 || last.Known >= since && last.Absent >= 0 {
+				visit(id, tp)
+			}
+		}
+	}
+}
+
 // Partitions returns the partition count of __transaction_state, or 0.
 func (l *CommitLog) Partitions() int32 { return int32(len(l.periods)) }

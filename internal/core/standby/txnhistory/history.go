@@ -131,6 +131,17 @@ func (h *History) Keys() []Key {
 	return keys
 }
 
+// Inputs visits the partitions that each producer's recent transactions have consumed.
+func (h *History) Inputs(visit func(types.ProducerID, types.TopicPartition)) {
+	for _, l := range h.Logs {
+		for _, e := range l.Entries {
+			for i := 0; e.Transactional && i < len(e.Commits); i++ {
+				visit(e.Producer, e.Commits[i].TopicPartition)
+			}
+		}
+	}
+}
+
 // Point is a consistent failover point.
 type Point struct {
 	// Cuts has the offsets to promote the partitions at, and the transactions that this drops.

@@ -19,6 +19,11 @@ func (h *History) CompleteAt(ends map[types.TopicPartition]types.Offset) types.M
 	return at
 }
 
+// AbsentAt returns the latest time at which a partition had no record at or above an offset, or -1 if none is known.
+func (s *Samples) AbsentAt(tp types.TopicPartition, end types.Offset) types.Millis {
+	return s.of(tp).AbsentAt(end)
+}
+
 // EndAt returns the last high watermark of a partition that was known at a time, or else the first one sampled.
 func (s *Samples) EndAt(tp types.TopicPartition, at types.Millis) (end types.Offset) {
 	for i, w := range s.of(tp) {

@@ -79,6 +79,7 @@ func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) 
 	}
 	link, listed := syncer.link, topicIDs(md)
 	vanished := syncer.topics.replace(listed, clock.Now(link.Ctx))
+	syncer.listedAt.Store(int64(askedAt))
 	turnedOver := syncer.watchChanges(md, listed, askedAt)
 	switch loss := link.SourceLoss(); {
 	case loss == nil && len(vanished) > 1:

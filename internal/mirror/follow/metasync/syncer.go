@@ -19,6 +19,8 @@ type Syncer struct {
 	topicFaults atomic.Pointer[[]topicFault]
 	// inScope has the partition counts of the topics that the last listing found to mirror.
 	inScope atomic.Pointer[map[string]int]
+	// listedAt is when the last listing was requested.
+	listedAt atomic.Int64
 	// woken, inspectDue and configsDue ask for a round before its interval is over.
 	woken, inspectDue chan struct{}
 	configsDue        atomic.Bool

@@ -4,7 +4,10 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 )
 
 // Uncopied lists the topics of the last listing that the mirror selects, and of which this cluster lacks a partition.
@@ -22,6 +25,22 @@ func (syncer *Syncer) Uncopied(image *meta.Image) (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// Undiscovered returns the time of the last listing, or 0, and a test for the selected partitions that it did not have.
+func (syncer *Syncer) Undiscovered() (listedAt types.Millis, _ func(types.TopicPartition) bool) {
+	listedAt = types.Millis(syncer.listedAt.Load())
+	image, filter := syncer.link.Node.Image(), syncer.link.Filter()
+	syncer.topics.mu.Lock()
+	listed := syncer.topics.listed
+	syncer.topics.mu.Unlock()
+	return listedAt, func(tp types.TopicPartition) bool {
+		if here, exists := image.TopicByName(tp.Topic); exists {
+			return tp.Partition >= here.Record.Partitions && host.IsMirrored(image, syncer.link.Name, tp.Topic)
+		}
+		_, isListed := listed[tp.Topic]
+		return !isListed && filter.Topic(tp.Topic) && tp.Topic != core.OffsetsTopic
+	}
 }
 
 // isUnrelated reports whether a topic here has never been a copy of the source's.

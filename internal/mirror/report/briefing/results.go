@@ -73,8 +73,9 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 	if !lossless {
 		notes = append(notes, lostSchemas(st)...)
 		notes = append(notes, staleStores(st)...)
+		notes = append(notes, unseenElections(st)...)
 		notes = append(notes, note.After.Of("positions").
-			Asks("If consumers store their own offsets, check that they skip no new records.",
+			Asks("Check consumers with their own offsets or no leader epochs (sarama, aiokafka), which can skip new records.",
 				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))
@@ -93,6 +94,21 @@ func isDrained(st status.Status) bool {
 	}
 	hasFailedOver := s.State == status.SituationFailedOver || s.State == status.SituationSourceBack
 	return hasFailedOver && s.OnlyAtSource+s.Expired+loss.Records+loss.Damaged == 0 && loss.Unknown+loss.Unchecked == 0
+}
+
+// electionsNeedMs is the least time without contact in which a source may hold more elections than a promotion allows for.
+const electionsNeedMs = 60_000
+
+// unseenElections warns that clients may know leader epochs of the source which this cluster uses too.
+func unseenElections(st status.Status) []note.Note {
+	wasCutOff := func(p status.PartitionStatus) bool {
+		return p.Promotion != nil && p.Promotion.At-p.Promotion.SrcEndSeenAt > electionsNeedMs
+	}
+	if !slices.ContainsFunc(st.Partitions, wasCutOff) {
+		return nil
+	}
+	return note.Notice.Of("unseen-elections").For("If the source has kept electing leaders since the last contact, " +
+		"restart the clients. Producers may otherwise ignore this cluster, and consumers skip records.")
 }
 
 // staleStores warns of local state that may be ahead of its changelog. Kafka Streams, Quix Streams, Faust and Samza all

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -88,15 +89,24 @@ func completedByTopicID(image *meta.Image, list []core.Completion) (topics map[s
 }
 
 // completionFindings names the producers whose last transactions a consistent failover commits.
-func (svc *Service) completionFindings(mirror string, list []core.Completion) []note.Note {
-	if len(list) == 0 {
-		return nil
-	}
+func (svc *Service) completionFindings(mirror string, c *consistent) (notes []note.Note) {
 	idOf := svc.idsOf(mirror)
-	var names []string
-	for _, producer := range core.ProducersOf(list) {
-		names = append(names, cmp.Or(idOf(producer), fmt.Sprint("producer ", producer)))
+	var whole, partial []string
+	for _, producer := range core.ProducersOf(c.completions) {
+		name := cmp.Or(idOf(producer), fmt.Sprint("producer ", producer))
+		if slices.ContainsFunc(c.rollbacks, func(r core.Rollback) bool { return r.Producer == producer }) {
+			partial = append(partial, name)
+		} else {
+			whole = append(whole, name)
+		}
 	}
-	return note.Notice.Of("transactions").For("The source has not written all markers of these producers' last commits, " +
-		"so the failover writes them: " + phrase.Names(names) + ".")
+	if len(whole) > 0 {
+		notes = note.Notice.Of("transactions").For("The source has not written all markers of these producers' last commits, " +
+			"so the failover writes them: " + phrase.Names(whole) + ".")
+	}
+	if len(partial) > 0 {
+		notes = append(notes, note.Warning.Of("partial").For("These producers cannot repeat their last commits, so the failover "+
+			"commits the parts that it keeps. The truncated parts wait in the vault: "+phrase.Names(partial)+".")...)
+	}
+	return notes
 }

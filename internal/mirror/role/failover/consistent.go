@@ -39,6 +39,8 @@ type consistent struct {
 	// Both of these are empty for a cut that was read from the mirror's record.
 	rollbacks   []core.Rollback
 	completions []core.Completion
+	// split names the topics of other mirrors that share transactions with these.
+	split []string
 	// setBack says what was done about the groups that do not commit in transactions.
 	setBack []note.Note
 }
@@ -110,7 +112,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 			return status.Status{}, err
 		}
 		plan, groups, setBack = c.id, c.groups, c.setBack
-		transactions = slices.Concat(svc.rollbackFindings(name, c.rollbacks), svc.completionFindings(name, c.completions))
+		transactions = slices.Concat(svc.rollbackFindings(name, c.rollbacks), svc.completionFindings(name, c), c.splitFindings())
 	}
 	p := peer.OrderRequest(order, name, start)
 	if len(left) > 0 {
@@ -152,6 +154,10 @@ func (svc *Service) orderCut(ctx context.Context, name string, o status.Failover
 func (c *consistent) mayBegin(mirror, plan string) error {
 	if plan != "" && plan != c.id {
 		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror failover %s --dry-run` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
+	}
+	if len(c.split) > 0 && plan == "" {
+		return fmt.Errorf("%s: %s; nothing was changed. To accept that, pass the plan from "+
+			"`tidemark mirror failover %s --dry-run` with --plan: %w", core.PlanRequired, splitText(c.split), mirror, status.ErrPlan)
 	}
 	for i := range c.facts {
 		if below := c.below(i); below != nil && plan == "" {
@@ -244,12 +250,17 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts, isKept) < p.Since { // the first round missed a partition
 		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
-	found, groups, err := r.history.Decide(c.facts)
+	undiscovered := slices.DeleteFunc(r.history.Undiscovered(), func(f core.TxnFacts) bool { return !host.Selects(topics, f.Topic) })
+	found, groups, err := r.history.Decide(append(slices.Clip(c.facts), undiscovered...))
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 	}
-	c.cuts, c.rollbacks, c.completions = found.Ends, found.Rollbacks, found.Completions
-	c.groups = groups
+	c.cuts, c.rollbacks, c.groups = found.Ends[:len(c.facts)], found.Rollbacks, groups
+	chooser, err := svc.openTxns.Chooser(ctx, r.link.Record(), false)
+	if err != nil {
+		return nil, err
+	}
+	c.completions = append(found.Completions, chooser.Completions(c.facts, c.cuts)...)
 	if len(topics) > 0 {
 		isKept = func(types.TopicPartition) bool { return false }
 	}
@@ -451,7 +462,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, order status.Fa
 	}
 	scope := opentxns.Scope{Mirror: name, Topics: topics, Point: at, Completed: c.completions}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head), svc.rollbackFindings(name, c.rollbacks),
-		svc.completionFindings(name, c.completions), svc.openTxns.Preview(ctx, scope, opentxns.Failover),
+		svc.completionFindings(name, c), c.splitFindings(), svc.openTxns.Preview(ctx, scope, opentxns.Failover),
 		groupsMessage(c.groups), svc.rewinds.Preview(ctx, c.rewindScope(name, order)))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
 		out.Findings = append(out.Findings,
@@ -459,7 +470,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, order status.Fa
 				"Confirm with --plan, leave the topic out, or fail over with --no-consistent.",
 				len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))...)
 	}
-	out.Message = note.Messages(out.Findings)
+	out.Message, out.PlanNeeded = note.Messages(out.Findings), out.PlanNeeded || len(c.split) > 0
 	return out, nil
 }
 
@@ -510,6 +521,7 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 // followCut moves the groups' offsets to the point of a consistent failover, at every coordinator.
 // No partition of todo may be promoted before it succeeds.
 func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
+	pr.evicted = map[types.TopicPartition]bool{}
 	image := pr.link.Node.Image()
 	e, ok := image.Mirror(pr.link.Name)
 	if !ok || e.Record.Cut == nil || e.Record.Cut.StartID != e.Record.StartID {
@@ -519,7 +531,8 @@ func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
 	for _, p := range todo {
 		if at, ok := coordinator.PendingCut(image, p.tp); ok {
 			view, _ := p.part.View()
-			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at, EvictsReaders: view.LogEnd > at})
+			pr.evicted[p.tp] = view.LogEnd > at
+			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at, EvictsReaders: pr.evicted[p.tp]})
 		}
 	}
 	if len(cuts) == 0 {

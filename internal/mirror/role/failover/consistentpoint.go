@@ -28,6 +28,7 @@ func (svc *Service) findCut(ctx context.Context, name string, topics []string) (
 	if err != nil {
 		return nil, noPoint{err}
 	}
+	c.addSplit(svc.splitTopics(name, topics), svc.env.StartOf(name), topics)
 	return c, nil
 }
 

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
@@ -23,4 +24,23 @@ func applyDeferredStart(o host.Owned, c *copier.Copier, req core.PromoteRequest,
 	}
 	_, err = o.Log().RaiseLogStart(min(start, planned.Made.SourceStart, planned.Made.LogEnd), true, reason)
 	return err
+}
+
+// savedStarts returns the source's log starts that the metadata has, where they lie within a log that follows them.
+func (pr *Promoter) savedStarts(todo []promoting) map[types.TopicPartition]types.Offset {
+	if pr.link.ConfigPolicy().KeepsHistory() {
+		return nil
+	}
+	image, starts := pr.link.Node.Image(), map[types.TopicPartition]types.Offset{}
+	for _, p := range todo {
+		rec, _ := image.Partition(p.id.Topic, p.id.Number)
+		view, isOpen := p.part.View()
+		if !isOpen || !host.FollowsSource(rec, pr.link.Name) || rec.Mirror.State != meta.MirrorMirroring {
+			continue
+		}
+		if start := image.SourceOffsets(p.id, rec.Mirror).Start; view.LogStart < start && start <= view.LogEnd {
+			starts[p.tp] = start
+		}
+	}
+	return starts
 }

@@ -38,6 +38,8 @@ type Promoter struct {
 
 	// told holds the epochs of the promotions that have an event. The promotion lock guards it.
 	told map[types.TopicPartition]types.LeaderEpoch
+	// evicted has the partitions whose readers the present promotion has made join again. The same lock guards it.
+	evicted map[types.TopicPartition]bool
 	// settled is the last metadata revision at which afterPromotion succeeded for the whole mirror.
 	settled atomic.Int64
 	// usable is the last mirror generation for which this node got ready for applications.
@@ -150,7 +152,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 
 // promoteAll promotes partitions together, and retries those whose metadata has changed meanwhile.
 func (pr *Promoter) promoteAll(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) error {
-	starts := pr.history.DeferredStarts(pr.link.PresentCut(pr.link.Name))
+	starts := pr.history.DeferredStarts(pr.link.PresentCut(pr.link.Name), pr.savedStarts(todo))
 	for i := range todo {
 		todo[i].deferredStart = starts[todo[i].tp]
 	}
@@ -323,7 +325,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		}
 		made := &done.Record.Promotions[len(done.Record.Promotions)-1]
 		made.Consistent, made.KeepsTombstones = req.At != nil, keepsTombstones(rec, o.Topic())
-		made.KeepsAfterSwitchover = made.KeepsTombstones
+		made.KeepsAfterSwitchover, made.CompleteAt = made.KeepsTombstones, pr.completeAt(c, p.id, rec, made.LogEnd)
 		if err := pr.decideTransactions(p, c, o.Log(), chooser, &done.Record); err != nil {
 			return err
 		}
@@ -344,6 +346,15 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		return nil, err
 	}
 	return out, nil
+}
+
+// completeAt returns meta.PromotionRecord.CompleteAt.
+func (pr *Promoter) completeAt(c *copier.Copier, id meta.PartitionID, rec *meta.PartitionRecord, end types.Offset) types.Millis {
+	image := pr.link.Node.Image()
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		return 0
+	}
+	return max(c.CompleteAt(end, image.SourceOffsets(id, rec.Mirror)), 0)
 }
 
 // settleAfter ends an attempt once its change has an outcome, or at once if it has prepared none.
@@ -422,6 +433,12 @@ func (pr *Promoter) servedEnds(ctx context.Context, image *meta.Image, topics []
 			faults[part.Name()] = "failed over, but the groups' offsets have not been adjusted yet: " + err.Error()
 			continue
 		}
+		// A running source can have added the first record beyond the point after followCut.
+		made := &p.Record.Promotions[n-1]
+		end.EvictsReaders = made.EndBefore > 0 && made.At >= began && !pr.evicted[end.TopicPartition]
+		if end.EvictsReaders {
+			pr.evicted[end.TopicPartition] = true
+		}
 		ends = append(ends, end)
 	}
 	slices.SortFunc(ends, func(a, b coordinator.Cut) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
@@ -441,7 +458,7 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 	}
 	due := slices.DeleteFunc(slices.Clone(ends), func(c coordinator.Cut) bool {
 		end, done := lowered[c.TopicPartition]
-		return done && end == c.Offset
+		return done && end == c.Offset && !c.EvictsReaders
 	})
 	var err error
 	if len(due) > 0 {

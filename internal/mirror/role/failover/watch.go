@@ -44,6 +44,8 @@ type Watcher struct {
 	// counted has the partitions whose records at the source the last check has counted, and checkedAt is when it ended.
 	counted   map[meta.PartitionID]bool
 	checkedAt types.Millis
+	// withoutTail has the results of WithoutTailAt.
+	withoutTail map[meta.PartitionID]types.Millis
 	// kind is that of the source if the last check reached it, and failure why it did not.
 	kind, failure string
 	// unmatched has the topics of the last complete listing that had no copy here, or is nil.
@@ -121,9 +123,10 @@ func (w *Watcher) Loop() {
 			w.checks = 0
 		}
 		promotedBefore = len(list)
-		began := clock.Now(w.link.Ctx)
+		began, beganAt := clock.Now(w.link.Ctx), w.link.Node.Now()
 		kind, err := w.look(source.Skipping(w.link.Ctx, w.IsSilent), list)
 		w.setResult(kind, list, err)
+		w.noteWithoutTail(list, beganAt)
 		if kind == status.SourceKafka && w.SawKafka != nil {
 			w.SawKafka(clientsEnds(list))
 		}
@@ -555,6 +558,26 @@ func (w *Watcher) IsCounted(id meta.PartitionID, promotedAt types.Millis) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.counted[id] && w.checkedAt >= max(promotedAt, now-countLasts)
+}
+
+// WithoutTailAt returns when a check last found that the source has nothing that a promoted partition lacks, or 0.
+func (w *Watcher) WithoutTailAt(id meta.PartitionID) types.Millis {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.withoutTail[id]
+}
+
+func (w *Watcher) noteWithoutTail(checked []*target, began types.Millis) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	next := make(map[meta.PartitionID]types.Millis, len(checked))
+	for _, t := range checked {
+		next[t.id] = w.withoutTail[t.id]
+		if s := w.seen[t.id]; t.isCounted && (!t.hasEnd || s != nil && s.shown.End == t.end && s.shown.Unmirrored == 0) {
+			next[t.id] = began
+		}
+	}
+	w.withoutTail = next
 }
 
 func (w *Watcher) setResult(kind string, checked []*target, err error) {

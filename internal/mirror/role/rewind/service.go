@@ -31,6 +31,10 @@ type Mirror struct {
 	Groups  *groupsync.Syncer
 	// Transactional lists the groups that commit offsets in transactions.
 	Transactional func() []status.TransactionalGroup
+	// SampledAt is when the source was last sampled with nothing beyond an offset, or -1. It outlasts a restart.
+	SampledAt func(types.TopicPartition, types.Offset) types.Millis
+	// WithoutTailAt is when the source was last seen to have nothing that a promoted partition lacks, or 0.
+	WithoutTailAt func(meta.PartitionID) types.Millis
 }
 
 // Service has this node's knowledge of each mirror's progress, and takes part in the failovers of other nodes.
@@ -61,6 +65,7 @@ func New(env *host.Env, peers *peer.Router, mirrorOf func(name string) *Mirror) 
 	opRelease.Handle(peers, s.releaseHere)
 	opRead.Handle(peers, s.readHere)
 	opLower.Handle(peers, s.lowerHere)
+	opPromotedEnd.Handle(peers, s.promotedEndHere)
 	return s
 }
 
@@ -228,6 +233,7 @@ func (s *Service) decideOnce(
 		theirs := other.planSince(plan.ReadAt)
 		plan.Old, plan.Recent = append(plan.Old, theirs.Old...), append(plan.Recent, theirs.Recent...)
 	}
+	s.considerPromoted(&plan, e.Record, found)
 	plan = mutate(plan, s.env.Rules, found.FetchDelay)
 	var local []setback.Local
 	var required []types.BrokerID

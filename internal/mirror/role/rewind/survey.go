@@ -44,6 +44,7 @@ type surveyResponse struct {
 	Led        map[string][]ledPartition `json:"led,omitempty"`
 	SourceEnds groupsync.SourceEnds      `json:"sourceEnds,omitzero"`
 	Earlier    setback.Progress          `json:"earlier,omitzero"`
+	Promoted   []setback.Stale           `json:"promoted,omitempty"`
 }
 
 type ledPartition struct {
@@ -57,6 +58,8 @@ type surveyed struct {
 	setback.Survey
 	earlier []setback.Progress
 	logs    map[types.TopicPartition]setback.Range
+	// withoutTail has the result of Mirror.WithoutTailAt for the partitions that were promoted earlier.
+	withoutTail map[types.TopicPartition]types.Millis
 	// clocks has how far the clock of each node that has responded is ahead of this one's.
 	clocks map[types.BrokerID]types.Millis
 }
@@ -68,7 +71,7 @@ func takesPart(mirror string) func(*meta.Topic, *meta.Partition) bool {
 func (s *Service) survey(ctx context.Context, mirror string, request surveyRequest) surveyed {
 	image, includes := s.env.Node.Image(), takesPart(mirror)
 	found := surveyed{logs: map[types.TopicPartition]setback.Range{}, clocks: map[types.BrokerID]types.Millis{}}
-	found.Reports = map[types.TopicPartition]setback.Report{}
+	found.Reports, found.withoutTail = map[types.TopicPartition]setback.Report{}, map[types.TopicPartition]types.Millis{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if includes(t, p) {
@@ -96,6 +99,9 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 		found.clocks[r.Node] = ahead
 		found.ReadAt, found.FetchDelay = max(found.ReadAt, setback.Shift(r.ReadAt, -ahead)), max(found.FetchDelay, r.FetchDelay)
 		found.earlier = append(found.earlier, r.Earlier.Shifted(-ahead))
+		for _, p := range r.Promoted {
+			found.withoutTail[p.TopicPartition] = setback.Shift(p.Copied, -ahead)
+		}
 		for topic, led := range r.Led {
 			for _, l := range led {
 				tp := types.TopicPartition{Topic: topic, Partition: l.Number}
@@ -148,7 +154,7 @@ func (s *Service) surveyHere(ctx context.Context, h peer.Header, request surveyR
 	r.ReadAt, r.SourceEnds = m.Groups.LastRead()
 	r.FetchDelay = 2*types.Millis(m.Copiers.LongestWait().Milliseconds()) + transit
 	if request.Failover {
-		r.Earlier = s.Progress(h.Mirror)
+		r.Earlier, r.Promoted = s.Progress(h.Mirror), s.promotedHere(image, h.Mirror)
 	}
 	for _, l := range s.env.LedHere(image, takesPart(h.Mirror)) {
 		view, isOpen := l.Partition.View()
@@ -169,6 +175,9 @@ func (s *Service) surveyHere(ctx context.Context, h peer.Header, request surveyR
 			}
 		}
 		led.Copied = c.CompleteAt(led.Log.End, stored)
+		if led.Truncated { // a leader that has restarted has no fetch from that time
+			led.Copied = max(led.Copied, m.SampledAt(l.Name, led.Log.End))
+		}
 		r.Led[l.Name.Topic] = append(r.Led[l.Name.Topic], led)
 	}
 	r.Now = s.env.Node.Now()

@@ -35,6 +35,13 @@ func (f *Follower) Commits(producers []types.ProducerID) core.Commits {
 	return reader.Commits(producers)
 }
 
+// Outputs is txnlog.Reader.Outputs.
+func (f *Follower) Outputs(since types.Millis, visit func(types.ProducerID, types.TopicPartition)) {
+	if reader, _ := f.current(); reader != nil {
+		reader.Outputs(since, visit)
+	}
+}
+
 // WriteTime returns how long the source has lately taken to replicate a small write, or 0 if that is unknown.
 func (f *Follower) WriteTime() time.Duration {
 	reader, _ := f.current()

@@ -49,7 +49,10 @@ func (h *History) Completions(f *core.TxnFacts) []core.Completion {
 }
 
 // DeferredStarts returns the source's log starts that were held back for a failover, and that its point does not need.
-func (h *History) DeferredStarts(cut *meta.ConsistentCut) map[types.TopicPartition]types.Offset {
+// saved are those in the metadata, which stand in for what an earlier leader had deferred.
+func (h *History) DeferredStarts(
+	cut *meta.ConsistentCut, saved map[types.TopicPartition]types.Offset,
+) map[types.TopicPartition]types.Offset {
 	reader := h.reader.Load()
 	if reader == nil || cut == nil || !cut.Groups.Covered {
 		return nil
@@ -57,12 +60,63 @@ func (h *History) DeferredStarts(cut *meta.ConsistentCut) map[types.TopicPartiti
 	if len(h.link.Record().HeldRemovals) > 0 || h.link.SourceLoss() != nil { // the source may have deleted them by accident
 		return nil
 	}
-	return reader.StartsAtFailover(func(key txnhistory.Key) types.Offset {
+	resumesAt := func(key txnhistory.Key) types.Offset {
 		if at, has := cut.Groups.Offsets[key.Group][key.Topic][key.Partition]; has {
 			return at.Offset
 		}
 		return types.NoOffset
-	})
+	}
+	starts := map[types.TopicPartition]types.Offset{}
+	for _, key := range reader.Keys() {
+		if start, isSaved := saved[key.TopicPartition]; isSaved && !txnhistory.IsRepartition(key.Topic) {
+			if lowest, isListed := starts[key.TopicPartition]; isListed {
+				start = lowest
+			}
+			starts[key.TopicPartition] = min(start, resumesAt(key))
+		}
+	}
+	for tp, start := range reader.StartsAtFailover(resumesAt) {
+		starts[tp] = max(starts[tp], start)
+	}
+	return starts
+}
+
+// SampledAt returns when the source was last sampled with nothing beyond an offset, or -1.
+func (h *History) SampledAt(tp types.TopicPartition, end types.Offset) types.Millis {
+	if reader := h.current(); reader != nil {
+		return reader.AbsentAt(tp, end)
+	}
+	return -1
+}
+
+// EachUse visits the partitions that each of the source's producers has lately consumed or written in a transaction.
+func (h *History) EachUse(visit func(types.ProducerID, types.TopicPartition)) {
+	if reader := h.current(); reader != nil {
+		reader.Inputs(visit)
+	}
+	if h.source.Outputs != nil {
+		h.source.Outputs(0, visit)
+	}
+}
+
+// Undiscovered returns the facts of the partitions that transactions have written to since the mirror last listed the
+// source's topics, and that it has yet to find. A point must drop those transactions like any others that lack a part.
+func (h *History) Undiscovered() (list []core.TxnFacts) {
+	if h.source.Undiscovered == nil {
+		return nil
+	}
+	listedAt, isUndiscovered := h.source.Undiscovered()
+	if listedAt == 0 {
+		return nil
+	}
+	written := map[types.TopicPartition]bool{}
+	h.source.Outputs(listedAt, func(_ types.ProducerID, tp types.TopicPartition) { written[tp] = true })
+	for _, tp := range host.InOrder(written, host.Itself) {
+		if isUndiscovered(tp) {
+			list = append(list, core.TxnFacts{TopicPartition: tp, CompleteAt: listedAt, FromKnown: -1})
+		}
+	}
+	return list
 }
 
 // KeptCopies returns a test for the partitions of topics that the source has deleted. They take no part in a point.
@@ -131,7 +185,7 @@ func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.C
 	out := meta.CutGroups{Covered: true}
 	var deleted []string
 	for _, c := range point.Offsets {
-		if _, rec := host.PartitionByName(image, c.TopicPartition); !f.Group(c.Group) || isRewritten(rec) {
+		if _, rec := host.PartitionByName(image, c.TopicPartition); rec == nil || !f.Group(c.Group) || isRewritten(rec) {
 			continue
 		}
 		out.Set(c.Group, c.TopicPartition, meta.CutOffset{Offset: c.Offset, Epoch: c.Epoch, Metadata: c.Metadata})

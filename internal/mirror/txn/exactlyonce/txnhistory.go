@@ -49,6 +49,9 @@ type Source struct {
 	// TxnTopics and Commits return what the source's __transaction_state has shown.
 	TxnTopics func() txnhistory.TxnTopics
 	Commits   core.CommitLookup
+	// Outputs is txnlog.Reader.Outputs, and Undiscovered is metasync.Syncer.Undiscovered.
+	Outputs      func(since types.Millis, visit func(types.ProducerID, types.TopicPartition))
+	Undiscovered func() (listedAt types.Millis, _ func(types.TopicPartition) bool)
 	// HasNoTransactions reports that the source has not created that topic yet.
 	HasNoTransactions func() bool
 }

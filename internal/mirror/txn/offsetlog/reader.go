@@ -322,6 +322,20 @@ func (r *Reader) EndsAt(partitions []types.TopicPartition, at types.Millis) []ty
 	return ends
 }
 
+// AbsentAt is txnhistory.Samples.AbsentAt.
+func (r *Reader) AbsentAt(tp types.TopicPartition, end types.Offset) types.Millis {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.Samples.AbsentAt(tp, end)
+}
+
+// Inputs is txnhistory.History.Inputs.
+func (r *Reader) Inputs(visit func(types.ProducerID, types.TopicPartition)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history.Inputs(visit)
+}
+
 // LogStart is txnhistory.History.LogStart. Shards call it, so it returns false rather than wait.
 func (r *Reader) LogStart(tp types.TopicPartition, start types.Offset) (limit types.Offset, known bool) {
 	if !r.mu.TryLock() {

@@ -3,9 +3,11 @@ package opentxns
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/adopter"
@@ -111,6 +113,48 @@ func (c *Chooser) Settle(
 		}
 	}
 	return committed, cursor.Err()
+}
+
+// Completions returns the markers for the open parts of the kept transactions that the source has committed, if a point
+// truncates their commit marker together with all their records in its partition. Nothing else would show that commit.
+func (c *Chooser) Completions(facts []core.TxnFacts, cuts []types.Offset) (list []core.Completion) {
+	type transaction struct {
+		producer types.ProducerID
+		epoch    int16
+	}
+	markerEpochs := map[transaction]int16{}
+	for i := range facts {
+		for _, e := range facts[i].Ends {
+			if e.Commit && e.First >= cuts[i] {
+				markerEpochs[transaction{e.Producer, e.DataEpoch}] = e.Epoch
+			}
+		}
+	}
+	for i := range facts {
+		for _, o := range facts[i].Open {
+			epoch, isTruncated := markerEpochs[transaction{o.Producer, o.Epoch}]
+			if !isTruncated || o.First >= cuts[i] {
+				continue
+			}
+			_, reason := c.treat(o.Producer, o.Epoch, 0)
+			if reason.Keeps() && (epoch > o.Epoch || c.isFirstOfEpoch(&facts[i], o)) {
+				list = append(list, core.Completion{TopicPartition: facts[i].TopicPartition, Producer: o.Producer, Epoch: epoch})
+			}
+		}
+	}
+	return list
+}
+
+// isFirstOfEpoch reports whether an open part belongs to the first transaction of its epoch. Before transaction version 2,
+// a marker does not show which of an epoch's transactions it ends.
+func (c *Chooser) isFirstOfEpoch(f *core.TxnFacts, o core.TxnOpen) bool {
+	_, in := c.instances(o.Producer)
+	if in == nil || in.Epoch != o.Epoch || in.Reused || in.Aborted || !slices.Contains(in.Ongoing, f.TopicPartition) {
+		return false
+	}
+	older, hasOlder := f.Older[o.Producer]
+	isOfEpoch := func(e core.TxnEnd) bool { return e.Producer == o.Producer && e.Epoch >= o.Epoch }
+	return (!hasOlder || older < o.Epoch) && !slices.ContainsFunc(f.Ends, isOfEpoch)
 }
 
 // dataEpoch is the epoch of the records of a batch's transaction. In transaction version 2, a marker has the next one.

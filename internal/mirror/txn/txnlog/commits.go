@@ -110,3 +110,21 @@ func (r *Reader) Commits(producers []types.ProducerID) mirror.Commits {
 		return statelog.PartitionFor(id, r.commits.Partitions()), true
 	})
 }
+
+// Outputs visits the partitions of the commits that each producer has decided since a time. For the time 0, that
+// includes the newest transaction of every id, which outlasts a restart.
+func (r *Reader) Outputs(since types.Millis, visit func(types.ProducerID, types.TopicPartition)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.commits.Outputs(since, visit)
+	if since > 0 {
+		return
+	}
+	for _, e := range r.ids.current(0) {
+		if in := e.instance(); in.Commit != nil {
+			for _, tp := range in.Commit.Partitions {
+				visit(in.ProducerID, tp)
+			}
+		}
+	}
+}
