@@ -373,7 +373,9 @@ func TestARestartedLeaderDatesAnOldConsistentPoint(t *testing.T) {
 		commit(t, source.Admin(t), "plain", "in", offset)
 		awaitGroupAt(t, standby, "plain", "in", offset)
 		read := now()
-		harness.Eventually(t, "the history has the offset", func() bool { return standby.Mirrors().Rewinds().Progress("m").Copied > read+500 })
+		harness.Eventually(t, "the history has the offset", func() bool {
+			return standby.Mirrors().Rewinds().Progress("m").Copied > read+500
+		})
 	}
 	source.data(t, 7, 0, 0, "whole", 0, 1, 2)
 	source.commit(t, 7, 1, 0, 1, 2)

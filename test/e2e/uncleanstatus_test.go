@@ -16,7 +16,8 @@ func TestTheStatusNamesWhatAnUncleanElectionHereHasRemoved(t *testing.T) {
 	source, c := harness.StartBroker(t), harness.StartCluster(t, 2, quick...)
 	source.CreateTopic(t, "unrelated", 1, nil)
 	mirrorOf(t, c.Any(), mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "unrelated"})
-	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
+	c.CreateTopic(t, "orders", []types.BrokerID{1, 2},
+		map[string]string{"unclean.leader.election.enable": "true", "min.insync.replicas": "1"})
 	c.Nodes[1].Produce(t, "orders", 0, "both")
 	c.Nodes[2].Stop(t)
 	c.Nodes[1].Produce(t, "orders", 0, "a", "b")

@@ -50,7 +50,9 @@ func TestARepairSavesWhatAPowerLossHasRemovedAtKafka(t *testing.T) {
 
 func TestTheStatusNamesOlderRecordsThatARepairHasRemoved(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.kafka.createTopic("state", 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "60000", "delete.retention.ms": "1000"})
+		p.kafka.createTopic("state", 1, map[string]string{
+			"cleanup.policy": "compact", "segment.ms": "60000", "delete.retention.ms": "1000",
+		})
 		p.kafka.produce("state", "kept", "lost")
 		p.startMirror("state")
 		check(t, p.here.Mirrors().Pause(t.Context(), mirror))

@@ -75,7 +75,9 @@ func hasFailedBack(rec *meta.PartitionRecord) bool {
 }
 
 // handOverAccess hands over what the mirror's filters and selects cover. onlyGrants leaves alone what lets nobody in.
-func (svc *Service) handOverAccess(ctx context.Context, rec *meta.MirrorRecord, onlyGrants bool, selects func(acl.Binding) bool) error {
+func (svc *Service) handOverAccess(
+	ctx context.Context, rec *meta.MirrorRecord, onlyGrants bool, selects func(acl.Binding) bool,
+) error {
 	s, err := mirrorconfig.SettingsOf(svc.env.Config.Mirror, rec.Settings)
 	if err != nil {
 		return err

@@ -58,5 +58,6 @@ func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, r sta
 			"and so are passwords that it has changed.")
 	}
 	return note.Warning.Of(FindingRights).For("Other topics stay writable here, so this cluster keeps its SCRAM users, " +
-		"and each grant that does not name a topic of this failback. Repeat here what has been revoked at the source since the failover.")
+		"and each grant that does not name a topic of this failback. " +
+		"Repeat here what has been revoked at the source since the failover.")
 }

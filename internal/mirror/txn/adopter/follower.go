@@ -391,7 +391,8 @@ func (g *generation) coverage() verdict.Note {
 		n.Level, n.Detail = verdict.Pass,
 			fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", counts.IDs)
 		if counts.Evicted > 0 {
-			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit, so their producers must restart", counts.Evicted)
+			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit, so their producers must restart",
+				counts.Evicted)
 		}
 	}
 	return n
