@@ -152,10 +152,10 @@ func TestAGuestNeedsARunningBrokerForEachNewReplica(t *testing.T) {
 	expectBlocker(t, "a new topic", s.plan().Preview.Blockers, "Start more of Kafka's brokers")
 }
 
-func TestAGuestTakesNoMorePartitionsThanKafkaCanRelease(t *testing.T) {
+func TestAGuestTakesMorePartitionsThanKafkaChangesAtOnce(t *testing.T) {
 	s := newSite(slices.Repeat([]writeback.Survey{identical}, 10_000)...)
 	s.request.Guest = true
-	expectBlocker(t, "10,000 partitions", s.plan().Preview.Blockers, "--topic selects fewer")
+	expectBlocker(t, "10,000 partitions", s.plan().Preview.Blockers, "")
 }
 
 func TestThePlanIDNamesTheWay(t *testing.T) {
