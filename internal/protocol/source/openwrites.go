@@ -31,10 +31,12 @@ type OpenWrites struct {
 	// guards the following
 	sent map[*call]*openWrite
 	// lost has the writes whose response will not come, or has not told their outcome.
-	lost   map[*openWrite]bool
-	ctx    context.Context
-	cancel context.CancelFunc
-	work   sync.WaitGroup
+	lost map[*openWrite]bool
+	// everLost counts the admin requests that have been among them, by cluster.
+	everLost map[string]int
+	ctx      context.Context
+	cancel   context.CancelFunc
+	work     sync.WaitGroup
 }
 
 type openWrite struct {
@@ -83,6 +85,13 @@ func (o *OpenWrites) Brokers(f WriteFilter) (addresses []string) {
 	return slices.Compact(addresses)
 }
 
+// Unanswered counts the admin requests to a cluster whose outcome no response has shown, since this node started.
+func (o *OpenWrites) Unanswered(cluster string) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.everLost[cluster]
+}
+
 // Close gives up on all writes, and closes the connections that were kept for them.
 func (o *OpenWrites) Close() {
 	o.mu.Lock()
@@ -94,7 +103,7 @@ func (o *OpenWrites) Close() {
 
 func (o *OpenWrites) initLocked() {
 	if o.ctx == nil {
-		o.sent, o.lost = map[*call]*openWrite{}, map[*openWrite]bool{}
+		o.sent, o.lost, o.everLost = map[*call]*openWrite{}, map[*openWrite]bool{}, map[string]int{}
 		o.ctx, o.cancel = context.WithCancel(context.Background())
 	}
 }
@@ -170,6 +179,9 @@ func (t tracking) lose(kind writeKind, hasArrived bool) {
 	}
 	w := &openWrite{route: t.route, kind: kind, isOrphan: true}
 	o.lost[w] = true
+	if kind == adminWrite {
+		o.everLost[t.cluster]++
+	}
 	o.work.Go(func() {
 		ctx, cancel := context.WithTimeout(o.ctx, landingTime)
 		defer cancel()

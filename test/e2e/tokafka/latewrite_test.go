@@ -1,8 +1,10 @@
 package tokafka
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -93,6 +95,29 @@ func TestTheAbortOfAReturnOutlastsItsLateWrite(t *testing.T) {
 			p.kafka.wantOffset("readers", topic, 1)
 		}
 	})
+}
+
+func TestTheResultNamesARequestWithoutAResponse(t *testing.T) {
+	t.Parallel()
+	for _, isLost := range []bool{false, true} {
+		t.Run(fmt.Sprint(isLost), func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithAllModes()
+				var isDue atomic.Bool
+				isDue.Store(isLost)
+				here := p.here.Broker
+				p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+					e, _ := here.Image().Mirror(mirror)
+					return relay.Treatment{Drop: key == kmsg.DeleteTopics && e.Record.Writing() != nil && isDue.Swap(false)}
+				})
+				p.startReturn(allModes)
+				notes := strings.Join(p.awaitEnd(meta.ReturnDone, "").Notes, "\n")
+				if n := strings.Count(notes, "may have had no response"); (n == 1) != isLost || n > 1 {
+					t.Errorf("the result says: %s", notes)
+				}
+			})
+		})
+	}
 }
 
 func TestAnAbortOutlastsTheLateWriteOfAnotherNode(t *testing.T) {

@@ -22,6 +22,7 @@ var (
 	Aborted        = note.Warning.Of("aborted-transactions")
 	Unfenced       = note.Warning.Of("unfenced-producers")
 	Unacknowledged = note.Warning.Of("unacknowledged-writes")
+	Unanswered     = note.Warning.Of("unanswered-request")
 	HiddenEpochs   = note.Warning.Of("hidden-epochs")
 	Holes          = note.Loss.Of("holes")
 	LeftBehind     = note.Loss.Of("left-behind")
@@ -32,7 +33,7 @@ var (
 	Routine        = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged, Unanswered}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.

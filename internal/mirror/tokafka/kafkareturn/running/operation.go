@@ -159,6 +159,7 @@ func (d *Operation) UpdateMirror(ctx context.Context, change func(*meta.MirrorRe
 		next = d.Ret.Clone()
 		*d.kind.slot(rec) = next
 		change(rec)
+		d.recordUnanswered(next)
 		next.Notes = d.Progress.Remarks.after(next.Notes)
 		if d.OnUpdate != nil {
 			d.OnUpdate(rec, next)
