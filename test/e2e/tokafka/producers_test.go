@@ -131,8 +131,9 @@ func TestAReplacedInstanceWithAnIDLikeFlinksIsFenced(t *testing.T) {
 			})
 		}
 		check(t, p.here.initProducer("sink-0-1")(true))
+		p.here.initProducer("new-0-1")
 		p.startReturn(status.ReturnRequest{})
-		p.awaitEnd(meta.ReturnDone, "")
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "whose transactions must stay open: sink-0-1.")
 		if err := ordinary(false); err != kerr.ProducerFenced {
 			t.Errorf("the replaced instance gets %v", err)
 		}

@@ -41,6 +41,7 @@ const (
 	fenced     fencing = iota // or Kafka does not know the id
 	stillInUse                // an instance may work there, on topics that are not returned
 	denied
+	likeFlinks // a job may still have to commit its transaction there
 )
 
 // fencings has the outcome for each transactional id that fenceReplaced has handled.
@@ -56,7 +57,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	}
 	task := tasks.Task{Kind: tasks.Transactors, Since: promotedAt, TwoPhase: *d.twoPhaseNames()}
 	found, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, task, nil)
-	ids := slices.DeleteFunc(found.TransactionalIDs, func(id string) bool {
+	ids := slices.DeleteFunc(slices.Concat(found.TransactionalIDs, found.FlinkIDs), func(id string) bool {
 		_, isHandled := running.Remember[fencings](d.Progress).Load(id)
 		return isHandled
 	})
@@ -67,7 +68,16 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	spared := planrecord.Sorted(found.FlinkIDs)
 	return source.Overlap(ctx, len(ids), source.RequestsAtOnce, func(i int) error {
+		if planrecord.Has(spared, ids[i]) {
+			outcome := fenced
+			if _, isKnown := known[ids[i]]; isKnown {
+				outcome = likeFlinks
+			}
+			running.Remember[fencings](d.Progress).Store(ids[i], outcome)
+			return nil
+		}
 		outcome, err := d.fence(ctx, ids[i], known, func(t *source.Transactor) bool {
 			isUnused := t.StartedAt < 0 // Kafka does not say when such an instance was initialized
 			return t.IsOngoing() || hasOtherTopics && (isUnused || t.StartedAt > promotedAt)
@@ -157,5 +167,6 @@ func (d *returnDriver) recordUnfenced(r *meta.Return) {
 		}
 	}
 	record(stillInUse, "they may have worked there since")
+	record(likeFlinks, "their ids look like Flink's, whose transactions must stay open")
 	record(denied, "that needs Kafka 3.0, and Write on their transactional ids")
 }

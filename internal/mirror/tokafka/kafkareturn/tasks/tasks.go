@@ -162,6 +162,7 @@ type Report struct {
 	// Unpreparable are the consumers for which it can do nothing more.
 	Unpreparable     []clients.Client `json:",omitempty"`
 	TransactionalIDs []string         `json:",omitempty"`
+	FlinkIDs         []string         `json:",omitempty"`
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 	// DiskFree is by broker, in a survey. It is the free space of its fullest log directory.
@@ -286,6 +287,7 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
 			all.Unpreparable = append(all.Unpreparable, r.Unpreparable...)
 			all.TransactionalIDs = append(all.TransactionalIDs, r.TransactionalIDs...)
+			all.FlinkIDs = append(all.FlinkIDs, r.FlinkIDs...)
 			maps.Copy(all.DiskFree, r.DiskFree)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room
