@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -33,6 +34,8 @@ func TestACommitThatKafkaLosesAfterThePreviewHaltsTheReturn(t *testing.T) {
 
 		wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltMismatch).Halted}, "Kafka has aborted it")
 		p.here.wantRecords("orders", "paid", "newer")
+		_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, status.ReturnRequest{Plan: p.operation().Plan})
+		wantText(t, []string{fmt.Sprint(err)}, "cannot be resumed")
 		check(t, p.abortReturn(false))
 		await(t, "the abort ends", func() bool { return p.operation().Phase == meta.ReturnAborted })
 		orders := []string{"orders"} // renumbered, because the stand-in accepts no transaction of a return

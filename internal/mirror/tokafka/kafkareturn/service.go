@@ -143,6 +143,9 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 
 // resume applies the options that can change while a return is in progress.
 func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (amendment, error) {
+	if err := planning.CheckHalt(rec); err != nil {
+		return nil, err
+	}
 	moves, err := svc.plans.ResumesWithClients(ctx, rec, r)
 	return func(now *meta.MirrorRecord) error {
 		ret := now.Return

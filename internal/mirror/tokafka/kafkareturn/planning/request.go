@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -40,7 +41,18 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
 	}
-	return cmp.Or(checkGuestOptions(r), checkNumbers(r))
+	return cmp.Or(CheckHalt(rec), checkGuestOptions(r), checkNumbers(r))
+}
+
+// CheckHalt rejects resuming a copy that may have misplaced a batch. Once compaction has emptied its offset here, that batch
+// would pass for records that were removed.
+func CheckHalt(rec *meta.MirrorRecord) error {
+	ret := rec.Return
+	if ret.HaltCode != meta.HaltMismatch || !returnway.Of(ret).Produces || !ret.KeepsOffsets() || ret.Committed() {
+		return nil
+	}
+	return fmt.Errorf("mirror %s: plan %s cannot be resumed, because Kafka's records differ from those here: %w; "+
+		"end it with --abort, and return again", rec.Name, ret.Plan, status.ErrState)
 }
 
 // withoutUnplanned leaves out a request's choices for topics that are not in the plan. They may have been deleted here since,
