@@ -106,6 +106,10 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 		}
 		notes = describeUnordered(err, d.Ret)
 	}
+	if limit == 0 && d.Ret.HandoverAt > 0 {
+		notes = append(notes, "The last elections at Kafka followed the clients' move. Like any election, they can have lost "+
+			"a write with acks=1, or doubled one of a producer without idempotence.")
+	}
 	if len(unraised) > 0 {
 		notes = append(notes, "Kafka's leader epochs could not be raised above this cluster's in "+phrase.Names(slices.Compact(unraised))+
 			". Restart the share consumers of these topics, and any other client that stands still.")
