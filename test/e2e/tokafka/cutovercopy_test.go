@@ -337,6 +337,26 @@ func TestOnlyATopicThatIsBehindGoesBackToTheCutover(t *testing.T) {
 	})
 }
 
+func TestATopicThatGoesBackToTheCutoverKeepsItsNewPartitions(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithOneBehind(func(topic string) { p.kafka.produce(topic, "newer") })
+		added := p.kafka.addPartition("orders")
+		await(t, "the partition is mirrored", func() bool {
+			topic, _ := p.here.Image().TopicByName("orders")
+			return topic.Record.Partitions > added
+		})
+		p.silenceKafka()
+		wantText(t, p.here.failOver().Message, "A group that began then has no position in them.")
+		if topic, _ := p.here.Image().TopicByName("orders"); topic.Record.Partitions != added+1 {
+			t.Fatalf("the topic has %d partitions", topic.Record.Partitions)
+		}
+
+		p.feedMirror()
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		p.wantOwed("orders", "orders") // only a replay compares keys across partitions
+	})
+}
+
 func TestTopicsWithTransactionsGoBackToTheCutoverTogether(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.returnWithOneBehind(func(topic string) { p.kafka.transact(topic, "in-"+topic)(true) })

@@ -65,6 +65,9 @@ func (r *replacement) run(ctx context.Context) error {
 	if err := r.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) { return r.detach(image, stored), nil }); err != nil {
 		return err
 	}
+	if err := r.Env.CommitAll(ctx, r.addPartitions); err != nil {
+		return err
+	}
 	return r.Env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		change(rec, r.copies, func(c *meta.CutoverCopy) bool {
 			c.State = meta.CutoverTakenBack
@@ -123,6 +126,26 @@ func (r *replacement) detach(image *meta.Image, stored listing) (plans []meta.Pl
 		plans = append(plans, control.DetachTopic(image, &described, record.Configs, r.Env.Node.Me()))
 	}
 	return control.Split(plans, r.Env.Node.Limits())
+}
+
+// addPartitions gives each topic those that Kafka has added since the cutover, so that its keys stay in their partitions.
+func (r *replacement) addPartitions(image *meta.Image) (plans []meta.Plan, _ error) {
+	for _, c := range r.copies {
+		t, exists := image.Topic(c.Plan.KafkaID)
+		newest := r.successors[c.Plan.Name].topic
+		if !exists || newest == nil || newest.Partitions <= t.Record.Partitions {
+			continue
+		}
+		added, err := control.CreatePartitions(image, control.CreatePartitionsRequest{
+			Topic: t.ID, Count: newest.Partitions, TimelineID: r.Env.IDs.Fresh(),
+			MinISR: int(r.Env.Config.Topic(t.Record.Configs).MinInsyncReplicas),
+		}, r.Env.Node.Me(), r.Env.Node.Limits())
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, added...)
+	}
+	return plans, nil
 }
 
 func (r *replacement) findings() (notes []note.Note) {

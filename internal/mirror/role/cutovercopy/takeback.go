@@ -220,6 +220,9 @@ func describeTaken(copies []*meta.CutoverCopy, verb string) []note.Note {
 	notes := note.Warning.Of("cutover-copies").For(fmt.Sprintf("The mirror has not copied everything back from Kafka, so these "+
 		"topics and their groups' positions %s restored as they were at the cutover: %s. What Kafka has accepted since then is its "+
 		"tail, which the next return handles. The vault keeps the part that was mirrored.", verb, phrase.Names(namesOf(copies))))
+	notes = append(notes, note.Warning.Of("cutover-applications").For("Check the applications that have used them since the cutover. "+
+		"A group that began then has no position in them. Output to them from another topic is missing until the tail is back, "+
+		"and a topic that was created then keeps its part of their transactions.")...)
 	if moved := where(copies, hasOtherOffsets); len(moved) > 0 {
 		notes = append(notes, note.Warning.Of("cutover-offsets").For("Their offsets are this cluster's again, and differ from Kafka's: "+
 			phrase.Names(namesOf(moved))+". Restart their consumers, and reset offsets that are stored outside Kafka.")...)
