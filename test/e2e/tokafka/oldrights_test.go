@@ -83,6 +83,7 @@ func TestAReturnCarriesNoPasswordThatKafkasBrokersCouldUse(t *testing.T) {
 		p.here.setPassword("rotated", kadm.ScramSha256, "new")
 		p.here.setPassword("revoked", kadm.ScramSha256, "new")
 		wantText(t, p.preview(status.ReturnRequest{}).Blockers, "for each of: rotated.")
+		wantText(t, p.preview(oldPasswords("rotated")).Message, "if it is one of: revoked.")
 		p.startReturn(oldPasswords("rotated"))
 		p.awaitEnd(meta.ReturnDone, "")
 		if now := p.kafka.credentialOf("rotated", meta.ScramSHA256); !bytes.Equal(now.StoredKey, before.StoredKey) {

@@ -317,6 +317,8 @@ type Security struct {
 	SuperUsers []string `json:",omitempty"`
 	// BrokerCandidates are the changed users as whom Kafka's brokers could authenticate to each other.
 	BrokerCandidates []string `json:",omitempty"`
+	// UnlikelyBrokers would be among them if they had no ACLs.
+	UnlikelyBrokers []string `json:",omitempty"`
 }
 
 // ACL is an ACL of either cluster.

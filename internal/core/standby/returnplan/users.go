@@ -23,6 +23,8 @@ var (
 	blockOldPasswords = Blocker(string(outcome.OldPassword), "An old password may keep working at Kafka, because a return "+
 		"changes neither PLAIN passwords nor those of privileged users. Make the change there yourself, and add "+
 		"--accept %s for each of", outcome.OldPassword.On("USER"))
+	noteMayBeBrokers = Warning("broker-user", "Kafka hides as whom its brokers authenticate, and a change of that user would "+
+		"disconnect them. List it in super.users here if it is one of")
 	blockRemovesOwn = Blocker("own-user", "The return, the mirror or Kafka's brokers may authenticate as users that were "+
 		"removed here. Create them here again, or remove them at Kafka yourself")
 )
@@ -51,6 +53,11 @@ func planChangedUsers(p *Planning) {
 		default:
 			d.Return.Users.Removed = append(d.Return.Users.Removed, id)
 			d.Notes.AddFor(noteRemovesUsers, id.User)
+		}
+	}
+	for _, id := range slices.Concat(d.Return.Users.Set, d.Return.Users.Removed) {
+		if slices.Contains(p.Facts.Security.UnlikelyBrokers, id.User) {
+			d.Notes.AddFor(noteMayBeBrokers, id.User)
 		}
 	}
 	checkOldPasswords(p, slices.Compact(planrecord.Sorted(unconfirmed)))

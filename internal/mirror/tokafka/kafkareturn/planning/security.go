@@ -90,7 +90,7 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 	})
 	if security.Users.Unread { // they all count as different
 		changes.Users, changes.Unconfirmed = g.changedUsers(logins{})
-		security.BrokerCandidates = logins{}.brokerCandidates(g.rec.CurrentStay().Users, security.KafkaACLs.Items)
+		security.BrokerCandidates, _ = logins{}.brokerCandidates(g.rec.CurrentStay().Users, security.KafkaACLs.Items)
 	}
 	if security.Users.Unread && !security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // Kafka has no such requests
 		changes.Users = meta.Users{}
@@ -150,7 +150,8 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 	known, err := readMechanisms(ctx, kafka)
 	_ = g.noteInterruption(err) // the user need not be allowed to read them
 	known.listed = credentials
-	g.facts.Security.BrokerCandidates = known.brokerCandidates(g.rec.CurrentStay().Users, g.facts.Security.KafkaACLs.Items)
+	security := &g.facts.Security
+	security.BrokerCandidates, security.UnlikelyBrokers = known.brokerCandidates(g.rec.CurrentStay().Users, security.KafkaACLs.Items)
 	g.facts.Security.UsesScram = len(users) > 0 || known.enablesScram()
 	g.facts.Changes.Users, g.facts.Changes.Unconfirmed = g.changedUsers(known)
 	missing := map[string][]string{}

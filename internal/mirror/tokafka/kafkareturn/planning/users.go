@@ -65,8 +65,9 @@ func bothMechanisms(user string) []meta.ScramID {
 }
 
 // brokerCandidates returns the changed users as whom Kafka's brokers could authenticate. Kafka hides that name. An application's
-// user needs an ACL, whereas the brokers' is a super user or has ClusterAction, which the planner checks.
-func (l logins) brokerCandidates(changed []meta.ScramID, acls []returnplan.ACL) (users []string) {
+// user needs an ACL, whereas the brokers' is a super user or has ClusterAction, which the planner checks. Those with an ACL are
+// therefore unlikely, and are listed apart.
+func (l logins) brokerCandidates(changed []meta.ScramID, acls []returnplan.ACL) (users, unlikely []string) {
 	for _, id := range changed {
 		hasACL := slices.ContainsFunc(acls, func(a returnplan.ACL) bool {
 			return a.Principal == "User:"+id.User
@@ -75,11 +76,14 @@ func (l logins) brokerCandidates(changed []meta.ScramID, acls []returnplan.ACL) 
 		if l.enabled == nil { // their mechanism is unknown
 			mayBeTheirs = slices.ContainsFunc(bothMechanisms(id.User), l.mayHave)
 		}
-		if mayBeTheirs && !hasACL {
+		switch {
+		case mayBeTheirs && hasACL:
+			unlikely = append(unlikely, id.User)
+		case mayBeTheirs:
 			users = append(users, id.User)
 		}
 	}
-	return users
+	return users, unlikely
 }
 
 // changedUsers returns the credentials that were set or removed here since the failover, as far as Kafka needs them. It
