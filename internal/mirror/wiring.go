@@ -76,7 +76,7 @@ func assemble(env *host.Env) *Mirrors {
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
 		SetAside: m.setAside, IsSourceTopic: m.ReservedTopics().IsKnownAtSource,
 	})
-	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
+	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores, m.cutovers.Continue)
 	m.truncations = truncation.New(env, peers)
 	registerProbes(m)
 	m.arrivals = arrivals.New(arrivals.Deps{

@@ -113,10 +113,11 @@ func (t ForkedTopic) check(image *meta.Image, restore bool) error {
 	for n := range t.Partitions {
 		p := &t.Partitions[n]
 		// Invariant I-311: a fork begins a history of its own, led by a replica that made
-		// it, in an epoch above all of its records'.
-		assert.That(p.Writable && len(p.Timelines) == 1 && p.InISR(p.Leader) && len(p.Promotions) > 0 &&
-			(p.Mirror == nil || p.Promotions[0].CutoverAt != 0) &&
-			p.LeaderEpoch == p.Promotions[0].PromotedEpoch, "I-311: fork %s-%d begins as %+v", t.Name, n, p)
+		// it, in an epoch above all of its records'. Or it mirrors a Kafka that has its records.
+		isPromoted := p.Writable && len(p.Promotions) > 0 && (p.Mirror == nil || p.Promotions[0].CutoverAt != 0) &&
+			p.LeaderEpoch == p.Promotions[0].PromotedEpoch
+		continuesKafka := p.IsMirror() && p.Timelines.BeginsAtKafka()
+		assert.That((isPromoted || continuesKafka) && len(p.Timelines) == 1 && p.InISR(p.Leader), "I-311: fork %s-%d begins as %+v", t.Name, n, p)
 		if len(p.ISR) < p.MinISRNow() && !restore {
 			return fmt.Errorf("%w: %s-%d has %d of %d in-sync replicas", ErrInvalidReplication, t.Name, n, len(p.ISR), p.MinISRNow())
 		}

@@ -33,7 +33,7 @@ type ClientTopic struct {
 	// RaisesEpochs is set if elections take Kafka's leader epochs above those that clients know. Otherwise a handover
 	// hides the topic's epochs from them.
 	RaisesEpochs bool `json:"raisesEpochs,omitempty"`
-	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
+	// Recopy is set if the local topic cannot continue as a mirror of Kafka's. After a guest, its replacement gets its logs.
 	Recopy bool `json:"recopy,omitempty"`
 }
 

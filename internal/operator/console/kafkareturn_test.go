@@ -20,7 +20,7 @@ func (withoutMirrors) NodeID() types.BrokerID { return 1 }
 
 func (*fakeMirrors) Returns() *kafkareturn.Service {
 	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
-	return kafkareturn.New(env, peer.NewRouter(env), nil, nil, nil)
+	return kafkareturn.New(env, peer.NewRouter(env), nil, nil, nil, nil)
 }
 
 func (*fakeMirrors) Truncations() *truncation.Service {

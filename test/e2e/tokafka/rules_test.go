@@ -259,16 +259,17 @@ var dependencies = map[string]struct {
 
 // independentReasons say why the other reasons need no case.
 var independentReasons = map[string]string{
-	returnapi.WaitsOutput:     "a replay leaves out whole transactions, in every topic",
-	returnapi.WaitsFailed:     "the same",
-	returnapi.WaitsReview:     "the planner treats it like precedes-deletion",
-	returnapi.WaitsTruncation: "the same",
-	returnapi.WaitsPartly:     "no transaction of a compacted topic is delivered",
-	returnapi.WaitsNoCopy:     "the delivery treats an entry that it cannot read like one that is rejected",
-	returnapi.WaitsOlder:      "they are not in the tail",
-	returnapi.WaitsConsistent: "they are not in the tail",
-	returnapi.WaitsLost:       "it follows the return",
-	returnapi.WaitsUnmirrored: "no return has dealt with the tail",
+	returnapi.WaitsOutput:       "a replay leaves out whole transactions, in every topic",
+	returnapi.WaitsFailed:       "the same",
+	returnapi.WaitsReview:       "the planner treats it like precedes-deletion",
+	returnapi.WaitsTruncation:   "the same",
+	returnapi.WaitsFormerSource: "the same",
+	returnapi.WaitsPartly:       "no transaction of a compacted topic is delivered",
+	returnapi.WaitsNoCopy:       "the delivery treats an entry that it cannot read like one that is rejected",
+	returnapi.WaitsOlder:        "they are not in the tail",
+	returnapi.WaitsConsistent:   "they are not in the tail",
+	returnapi.WaitsLost:         "it follows the return",
+	returnapi.WaitsUnmirrored:   "no return has dealt with the tail",
 }
 
 func TestTheRecommendedPlanDeliversOnlyWhatStandsAlone(t *testing.T) {

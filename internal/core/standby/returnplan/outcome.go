@@ -65,7 +65,7 @@ func relateLogs(p *Planning) map[types.TopicPartition]outcome.Log {
 			if placed.Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
 			}
-			if t.Plan.Recopy && !t.Plan.StartsOver() && len(s.Map) == 0 {
+			if t.Plan.Recopy && !t.Whole.Draft.way().KeepsBatches && !t.Plan.StartsOver() && len(s.Map) == 0 {
 				log.OnlyAtStandby = int64(max(0, min(s.KafkaStart, s.Tail)-s.Start))
 			}
 			if f := s.Forecast; f != nil && f.Due > 0 {

@@ -54,6 +54,8 @@ func withholdDependent(tails []*tail) {
 			t.withhold(returnapi.WaitsDeletion)
 		case t.topic.hasUncertainTruncation() && t.advice.Replay != meta.ReplayNone:
 			t.withhold(returnapi.WaitsTruncation)
+		case t.topic.hasTailAtOtherCluster() && t.advice.Replay != meta.ReplayNone:
+			t.withhold(returnapi.WaitsFormerSource)
 		}
 	}
 	// A delivery leaves out a compacted topic's record if its key has a newer value. A client can write that value at any time,
@@ -66,6 +68,13 @@ func withholdDependent(tails []*tail) {
 	for _, t := range sharingTransactions(tails, mayLosePart) {
 		t.withhold(returnapi.WaitsTransaction)
 	}
+}
+
+// hasTailAtOtherCluster reports whether a Kafka that is not the source has records of its own, as a former source can. A delivery
+// and a replay look for newer records only from the last failover on, so they would miss those of the time in between.
+func (t *TopicDraft) hasTailAtOtherCluster() bool {
+	return !t.Whole.Facts.IsSource() && t.Earlier == nil && t.Copying == nil &&
+		slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return s.TailRecords > 0 })
 }
 
 // sharingTransactions returns the tails to be replayed that share a transactional producer with a chosen tail, directly or

@@ -159,7 +159,7 @@ func (t *TopicDraft) CheckSavers(local Partition) {
 			"so only %d replicas save what is deleted at Kafka in", local.Lagging[0], savers))
 	default:
 		otherwise := ", or choose --append"
-		if t.Whole.Request.Guest {
+		if t.Whole.Draft.way().Truncates {
 			otherwise = ", for"
 		}
 		t.Add(Blocker("nodes-down", "A majority of the replicas must save what is deleted at Kafka. "+
@@ -190,15 +190,16 @@ func (need vaultNeed) add(t *TopicDraft) {
 	for n, s := range t.Surveys {
 		// Every replica keeps the returned records while it mirrors them again. Verified vault entries give way to that.
 		twice := s.Backlog.Bytes + t.DeliveredBytes(n)
-		if plan.Recopy {
-			twice = s.LogBytes + t.DeliveredBytes(n)
-		} else if t.Whole.Request.Guest { // the local log stays as it is
+		keepsLog := t.Whole.Draft.way().KeepsBatches
+		if keepsLog {
 			twice = 0
+		} else if plan.Recopy {
+			twice = s.LogBytes + t.DeliveredBytes(n)
 		}
 		for _, replica := range t.Partitions[n].Replicas {
 			var own int64
 			switch {
-			case !plan.Recopy:
+			case keepsLog, !plan.Recopy:
 				own = twice
 			case replica == t.Partitions[n].Leader || plan.MayExpire || !plan.StartsOver() && s.Start < s.KafkaStart:
 				own = s.LogBytes + t.DeliveredBytes(n)

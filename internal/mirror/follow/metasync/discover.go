@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -488,8 +489,11 @@ func (syncer *Syncer) endCutOf(ctx context.Context, id types.TopicID) error {
 	})
 }
 
-// isInFlux reports whether a restore has given a topic a temporary log start and settings, or a failover is creating it
-// from its cutover copy.
+// isInFlux reports whether a restore has given a topic a temporary log start and settings, or a failover or a return is
+// creating it from its cutover copy.
 func isInFlux(rec *meta.MirrorRecord, topic string, isHere bool) bool {
+	if ret := rec.Return; !isHere && ret.Active() && returnway.Of(ret).KeepsBatches && ret.Topic(topic) != nil {
+		return true
+	}
 	return rec.IsTakingBack(topic) || rec.IsRestoring(topic) && (!isHere || rec.SourceRestore.ToSource.Changed)
 }

@@ -139,6 +139,10 @@ func (r *replacement) create(ctx context.Context, copies []*meta.CutoverCopy, st
 				if err != nil {
 					return nil, err
 				}
+				if r.isMirror {
+					f.request.TimelineID = timeline.Root(f.made.SourceClusterID, c.Plan.KafkaID).ID
+					f.request.Epoch = max(f.request.LastEpoch, f.made.SourceEpoch) + 1
+				}
 				f.request.Run, f.request.Begun = record.Mark(), begun
 				forks[i] = append(forks[i], f)
 				for _, h := range holders {
@@ -153,7 +157,11 @@ func (r *replacement) create(ctx context.Context, copies []*meta.CutoverCopy, st
 				if len(f.inSync) == 0 {
 					return nil, fmt.Errorf("no node could create %s: %w", f.request.Name, f.fault)
 				}
-				t.Partitions = append(t.Partitions, f.record(r.Env.Node.Image(), stored.topics[c.Plan.Name]))
+				record := f.record(r.Env.Node.Image(), stored.topics[c.Plan.Name])
+				if r.isMirror {
+					f.makeMirror(&record)
+				}
+				t.Partitions = append(t.Partitions, record)
 			}
 			topics = append(topics, t)
 		}
@@ -163,7 +171,11 @@ func (r *replacement) create(ctx context.Context, copies []*meta.CutoverCopy, st
 
 // planFork describes a partition as one that has mirrored Kafka up to the cutover, and is promoted now.
 func (r *replacement) planFork(c *meta.CutoverCopy, holders []holder, stored listing) (*forking, error) {
-	n, mirror := holders[0].Partition, r.mirror.Link.Record()
+	e, exists := r.Env.Node.Image().Mirror(r.mirror.Link.Name) // the link may not have seen a return's new source yet
+	if !exists {
+		return nil, errors.New("the mirror has been deleted")
+	}
+	n, mirror := holders[0].Partition, e.Record
 	start, lastEpoch, end := holders[0].Start, types.NoLeaderEpoch, c.Ends[n]
 	for _, h := range holders {
 		start, lastEpoch = min(start, h.Start), max(lastEpoch, h.LastEpoch)

@@ -71,6 +71,11 @@ func (r *releaser) release(ctx context.Context, m *Mirror, rec *meta.MirrorRecor
 	}
 	v := r.survey(ctx, m, held)
 	idle := where(held, func(c *meta.CutoverCopy) bool { return !isBusy(c) })
+	unfinished := replacement{Service: r.Service, copies: idle} // a return that has ended early can have left a fork
+	err := r.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) { return unfinished.detach(image, listing{}), nil })
+	if err != nil {
+		return err
+	}
 	needless := slices.Concat(abandoned, v.having(idle, superseded), r.deletedAtKafka(ctx, m, v.having(idle, behind)))
 	if len(needless) > 0 {
 		return update(ctx, r.Env, rec.Name, needless, drop)

@@ -18,6 +18,8 @@ type replacement struct {
 	*Service
 	mirror *Mirror
 	copies []*meta.CutoverCopy
+	// isMirror is set if the topics mirror Kafka from the cutover on. Otherwise they are promoted there.
+	isMirror bool
 	// successors are the mirror's topics that have been deleted, and newer counts what they had beyond the cutover.
 	successors map[string]successor
 	newer      map[string]int64
@@ -110,7 +112,10 @@ func (r *replacement) recordOf(c *meta.CutoverCopy, stored listing) *meta.TopicR
 	if found := r.successors[c.Plan.Name].topic; found != nil {
 		return found
 	}
-	return stored.topics[c.Plan.Name].Record
+	if found := stored.topics[c.Plan.Name]; found != nil {
+		return found.Record
+	}
+	return nil
 }
 
 // detach turns the forks into ordinary topics.
@@ -121,7 +126,9 @@ func (r *replacement) detach(image *meta.Image, stored listing) (plans []meta.Pl
 			continue
 		}
 		described, record, known := *t, *t.Record, r.recordOf(c, stored)
-		record.Original, record.SourceRetention = known.Original, known.SourceRetention
+		if known != nil { // otherwise the mirror's next sync supplies them
+			record.Original, record.SourceRetention = known.Original, known.SourceRetention
+		}
 		described.Record = &record
 		plans = append(plans, control.DetachTopic(image, &described, record.Configs, r.Env.Node.Me()))
 	}

@@ -1,6 +1,8 @@
 // Package cutovercopy keeps the logs that a return or a restore has written to Kafka, and their groups' positions, until
 // the mirror has copied them back. A failover before that takes them back in place of the mirror's incomplete topics.
 //
+// After a return with a guest, Kafka has the same batches, so a copy at once becomes the mirror of a topic with another id.
+//
 // A copy consists of hard links on the replicas' nodes, and of a meta.CutoverCopy in the mirror's record. A node deletes
 // the files that no record names.
 package cutovercopy

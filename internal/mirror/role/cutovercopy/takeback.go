@@ -210,7 +210,7 @@ func (d decision) findings() []note.Note {
 	}
 	return note.Loss.Of("cutover-unavailable").For("These topics may lack records that this cluster had before the return, " +
 		"because nodes with their replicas are down or have lost them: " + phrase.Names(namesOf(d.unavailable)) +
-		". The status names the vault entries with those records.")
+		". Kafka has those records, and the status names any vault entries with them.")
 }
 
 func describeTaken(copies []*meta.CutoverCopy, verb string) []note.Note {

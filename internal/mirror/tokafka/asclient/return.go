@@ -67,7 +67,9 @@ func (d *Return) Release(ctx context.Context) (running.Advance, error) {
 }
 
 // Rejoin has the mirror copy from Kafka again what was written here.
-func (d *Return) Rejoin(ctx context.Context) error { return d.FollowKafka(ctx, d.failback) }
+func (d *Return) Rejoin(ctx context.Context) (running.Change, error) {
+	return nil, d.FollowKafka(ctx, d.failback)
+}
 
 // Halt raises the local leader epochs after a failed cutover, and otherwise writes the postponed settings when they are due.
 func (d *Return) Halt(ctx context.Context) error {

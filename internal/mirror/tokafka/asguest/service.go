@@ -26,8 +26,9 @@ type forwarded struct {
 
 // Service is a node's part in the returns that have a guest.
 type Service struct {
-	env   *host.Env
-	peers *peer.Router
+	env            *host.Env
+	peers          *peer.Router
+	continueCopies ContinueCopies
 
 	mu    sync.Mutex
 	desks map[string]*desk // by mirror; guarded by mu
@@ -35,9 +36,12 @@ type Service struct {
 	floors map[string]floors
 }
 
+// ContinueCopies makes the cutover copies of some deleted topics the mirrors of Kafka's.
+type ContinueCopies func(ctx context.Context, mirror string, topics []string) error
+
 // New returns the service, and registers its operations.
-func New(env *host.Env, peers *peer.Router) *Service {
-	svc := &Service{env: env, peers: peers, desks: map[string]*desk{}, floors: map[string]floors{}}
+func New(env *host.Env, peers *peer.Router, continueCopies ContinueCopies) *Service {
+	svc := &Service{env: env, peers: peers, continueCopies: continueCopies, desks: map[string]*desk{}, floors: map[string]floors{}}
 	opOrders.Handle(peers, func(ctx context.Context, h peer.Header, f forwarded) (takeover.Orders, error) {
 		return svc.ordersHere(ctx, h.Mirror, f)
 	})

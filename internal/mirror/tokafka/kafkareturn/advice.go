@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
@@ -84,7 +85,7 @@ func advice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
 			copied, moved = "Kafka fetched "+phrase.Count(ret.Records, "offset")+" from the guest", "the return moved"
 		}
 		standby := "This cluster is the standby again, and is complete once `" + wait + "` returns."
-		if !recopies(ret) {
+		if returnway.Of(ret).KeepsBatches && !findings.HasRecopied(ret) {
 			standby = "This cluster is the standby again. It has kept its logs, and has Kafka's new records once `" + wait + "` returns."
 		}
 		return slices.Concat(note.Outcome.Of("copied").

@@ -3,10 +3,8 @@ package kafkareturn
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -46,10 +44,4 @@ func guestLeftovers(ret *meta.Return) []string {
 		}
 	}
 	return lines
-}
-
-// recopies reports whether the standby must copy some of a return's topics from Kafka again.
-func recopies(ret *meta.Return) bool {
-	return !returnway.Of(ret).KeepsBatches ||
-		slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return t.Recopy })
 }

@@ -54,6 +54,7 @@ type Service struct {
 // New returns the service and registers its operations. It is idle until Notice finds work.
 func New(
 	env *host.Env, peers *peer.Router, failback sharedsteps.Failback, routes driving.Routes, history localstate.History,
+	continueCopies asguest.ContinueCopies,
 ) *Service {
 	svc := &Service{
 		env: env, peers: peers, routes: routes, failback: failback, history: history,
@@ -64,7 +65,7 @@ func New(
 	svc.recovery = recovery.New(env, peers, svc.remirrored)
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = running.New(env, peers)
-	svc.guests = asguest.New(env, peers)
+	svc.guests = asguest.New(env, peers, continueCopies)
 	svc.restorer = newRestorer(svc)
 	svc.worker.Register(peers)
 	tasks.ServeOpenWrites(env, peers)

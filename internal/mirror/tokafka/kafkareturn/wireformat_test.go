@@ -13,7 +13,7 @@ import (
 func TestReleasedRequestsAreServed(t *testing.T) {
 	env := mirrortest.NewEnv(t, mirrortest.WithCut(t, 1, meta.WantRunning, nil))
 	router := peer.NewRouter(env)
-	New(env, router, nil, nil, nil)
+	New(env, router, nil, nil, nil, nil)
 	for _, c := range []struct{ operation, body, want string }{
 		{"return-confirm", `,"return":[{"Topic":"t"}]`, `[{"Topic":"","Partition":0,"return":[0]}]`},
 		{"return-recall", `,"return":"a plan"`, `null`},

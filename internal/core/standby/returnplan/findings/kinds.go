@@ -23,6 +23,7 @@ var (
 	Unfenced       = note.Warning.Of("unfenced-producers")
 	Unacknowledged = note.Warning.Of("unacknowledged-writes")
 	Unanswered     = note.Warning.Of("unanswered-request")
+	Recopied       = note.Warning.Of("logs-copied-again")
 	HiddenEpochs   = note.Warning.Of("hidden-epochs")
 	Holes          = note.Loss.Of("holes")
 	LeftBehind     = note.Loss.Of("left-behind")
@@ -33,7 +34,8 @@ var (
 	Routine        = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged, Unanswered}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged, Unanswered,
+		Recopied}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.
@@ -75,6 +77,11 @@ func Recorded(r *meta.Return) (notes []note.Note) {
 		}
 	}
 	return notes
+}
+
+// HasRecopied reports whether the standby could not keep all its logs after a return with a guest.
+func HasRecopied(r *meta.Return) bool {
+	return slices.ContainsFunc(r.Findings, func(f meta.ReturnFinding) bool { return f.Code == Recopied.Code })
 }
 
 // nothingDeleted is the code of a finding that only an abort reads.

@@ -23,7 +23,6 @@ var (
 	noteTruncate = returnplan.Routine("mode", "Kafka's replicas truncate their unmirrored records, which are then only in the "+
 		"vault, and fetch those written here at the same offsets. An abort does not bring them back. That applies to")
 	noteRebuild = returnplan.Routine("mode", "Kafka's topic is DELETED and recreated, as it was here. An abort does not bring it back")
-	noteRecopy  = returnplan.Routine("mode", "Afterwards the local logs move to the vault and are mirrored again in full")
 )
 
 // Place implements returnplan.Way.
@@ -135,9 +134,6 @@ func (w *way) Adapt(t *returnplan.TopicDraft, _ writeback.Forecast) {
 		t.Add(returnplan.Detail("mode", "Emptied at Kafka and copied in full, because %s", w.rewritten[t.Name]))
 	case meta.ModeTruncate:
 		t.Add(noteTruncate)
-	}
-	if t.Plan.Recopy {
-		t.Add(noteRecopy)
 	}
 	if why := whyRewritten(t); why != "" && t.Copying == nil && !t.Plan.StartsOver() {
 		w.rewritten[t.Name] = why

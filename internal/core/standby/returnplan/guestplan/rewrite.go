@@ -16,6 +16,8 @@ func whyRewritten(t *returnplan.TopicDraft) string {
 		return ""
 	case !t.WasMirrored && !slices.ContainsFunc(t.Surveys, hasIdentical):
 		return "Kafka's topic is not the mirrored one"
+	case !t.WasMirrored && t.Earlier == nil && slices.ContainsFunc(t.Surveys, returnplan.HasOlderAtKafka):
+		return "Kafka has records that were deleted while another cluster was the primary"
 	case t.NeedsRebuild != "":
 		return t.NeedsRebuild
 	case slices.ContainsFunc(t.Surveys, returnplan.IsCommittedHere):

@@ -9,6 +9,7 @@ const (
 	WaitsSchemas      = "schema-conflict"
 	WaitsDeletion     = "precedes-deletion"
 	WaitsTruncation   = "uncertain-truncation"
+	WaitsFormerSource = "former-source"
 	WaitsReview       = "needs-review"
 	WaitsOlder        = "older-records"
 	WaitsConsistent   = "consistent-failover"
@@ -61,6 +62,11 @@ var WaitTexts = map[string]WaitText{
 		Why: "from a truncated replica whose log Kafka had changed",
 		Check: "An election or a crash at Kafka has replaced a part of a truncated tail. Its entries may have records that " +
 			"were never acknowledged, or that consumers already have. Compare them, and replay the right ones by id.",
+	},
+	WaitsFormerSource: {
+		Why: "from a Kafka that was not the mirror's source",
+		Check: "If that Kafka was the primary earlier, they may have been replayed, changed or deleted since. " +
+			"Compare them before a replay.",
 	},
 	WaitsReview: {
 		Why: "possibly input or output of exactly-once applications",

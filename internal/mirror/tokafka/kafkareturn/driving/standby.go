@@ -28,10 +28,11 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if _, err := d.Run(ctx, tasks.ConcludeRetries, nil); err != nil { // before the local logs are replaced
 		return err
 	}
-	if err := d.way.Rejoin(ctx); err != nil {
+	rejoined, err := d.way.Rejoin(ctx)
+	if err != nil {
 		return err
 	}
-	err := halts.Await(ctx, func() error {
+	err = halts.Await(ctx, func() error {
 		if left := d.FencedParts(); len(left) > 0 {
 			return fmt.Errorf("not mirrored yet; check that the mirror's user can read %s", phrase.Names(tasks.TopicsOf(left)))
 		}
@@ -42,6 +43,9 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	}
 	return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
+		if rejoined != nil {
+			rejoined(rec.Return)
+		}
 		if left, _, _ := localstate.Returnable(d.Env.Node.Image(), rec); len(left) > 0 {
 			rec.Return.Notes = append(rec.Return.Notes, "These topics were not returned and are still writable here: "+phrase.Names(left)+".")
 		}

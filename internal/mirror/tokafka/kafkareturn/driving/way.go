@@ -35,8 +35,8 @@ type Way interface {
 	// Tidy does at Kafka what can wait until the clients have moved. It returns a change, or nil if nothing is left. With a
 	// limit, the clients are still waiting, and it leaves for later what would take longer or fails.
 	Tidy(ctx context.Context, limit time.Duration) (running.Change, error)
-	// Rejoin lets the local topics follow Kafka, which has passed the final check.
-	Rejoin(ctx context.Context) error
+	// Rejoin lets the local topics follow Kafka, which has passed the final check. Its change may be nil.
+	Rejoin(ctx context.Context) (running.Change, error)
 	// Halt keeps both clusters safe while the return waits for the operator. It alone gets no connection to Kafka.
 	Halt(ctx context.Context) error
 	// Abort undoes what the way has done at Kafka, and calls undo once Kafka's topics are final. If the metadata has been

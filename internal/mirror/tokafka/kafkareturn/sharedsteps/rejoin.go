@@ -7,12 +7,13 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// FollowKafka fails back the topics that Kafka has kept. Any other goes to the vault whole, and the mirror creates it
-// afresh. The nodes keep a copy of each log that loses records, until the mirror has copied them back.
+// FollowKafka fails back the topics that Kafka has kept. Any other is deleted, and goes to the vault whole unless its
+// copy can take its place. The nodes keep a copy of each log that loses records, until the mirror has them again.
 func (d *Steps) FollowKafka(ctx context.Context, failback Failback) error {
 	if err := d.keepCopies(ctx); err != nil {
 		return err
@@ -28,7 +29,8 @@ func (d *Steps) FollowKafka(ctx context.Context, failback Failback) error {
 	if err := d.rollBack(ctx, failback, tasks.TopicsOf(kept)); err != nil {
 		return err
 	}
-	if _, err := d.Run(ctx, tasks.Archive, d.withInSyncFollowers(replaced)); err != nil {
+	archived := slices.DeleteFunc(slices.Clone(replaced), func(p tasks.Part) bool { return d.CanContinue(p.Topic) })
+	if _, err := d.Run(ctx, tasks.Archive, d.withInSyncFollowers(archived)); err != nil {
 		return err
 	}
 	for _, name := range tasks.TopicsOf(replaced) {
@@ -46,6 +48,18 @@ func (d *Steps) FollowKafka(ctx context.Context, failback Failback) error {
 		}
 	}
 	return nil
+}
+
+// CanContinue reports whether the nodes have a copy of a topic that equals Kafka's log. One of the previous release could
+// create the topic empty before that copy takes its place.
+func (d *Steps) CanContinue(topic string) bool {
+	image := d.Env.Node.Image()
+	e, exists := image.Mirror(d.Mirror.Name)
+	if !exists || !returnway.Of(d.Ret).KeepsBatches || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		return false
+	}
+	c := e.Record.CutoverCopy(topic)
+	return c.IsHeld() && c.Operation == d.Ret.ID
 }
 
 func (d *Steps) withInSyncFollowers(parts []tasks.Part) []tasks.Part {

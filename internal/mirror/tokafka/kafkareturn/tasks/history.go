@@ -14,7 +14,7 @@ import (
 )
 
 // history says how far the logs are known to agree, by their leader epochs or by an aborted return.
-func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
+func (v *Visit) history(s *writeback.Survey, kafka, local logcopy.Log) (logcopy.History, error) {
 	promotion := v.promotionFromKafka()
 	if promotion != nil {
 		s.Mirrored = promotion.LogEnd
@@ -26,11 +26,15 @@ func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
 		}
 		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift(), Returned: true}, nil
 	}
+	if promotion == nil && v.ForGuest && v.Earlier == nil {
+		identical, err := v.findFormerPrefix(kafka, local)
+		return logcopy.History{Trusted: identical}, err
+	}
 	isOriginal := promotion != nil && !v.mayBeWrittenSince(promotion)
 	if s.Mirrored == 0 {
 		return logcopy.History{IsOriginal: isOriginal}, nil
 	}
-	divergence, err := v.findDivergence(promotion)
+	divergence, err := v.findDivergence(promotion.LogEnd, promotion.LastMirroredEpoch)
 	history := logcopy.History{Trusted: divergence, Mirrored: s.Mirrored, IsOriginal: isOriginal}
 	if rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
 		history.Completed = rec.CompletedTransactions
@@ -59,10 +63,30 @@ func (v *Visit) promotionFromKafka() *meta.PromotionRecord {
 	return last
 }
 
-// findDivergence takes one round trip for each mirrored epoch that Kafka has lost whole.
-func (v *Visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
-	mirrored := replica.Log{LogStart: v.Marks.LogStart, LogEnd: promotion.LogEnd, History: *v.Marks.History}
-	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
+// formerSearch is how many offsets before the divergence findFormerPrefix compares at most.
+const formerSearch = 10_000
+
+// findFormerPrefix returns how much of the log a Kafka has from before another became the source, or 0. The leader epochs of
+// unrelated logs can agree too, so only an identical batch proves it.
+func (v *Visit) findFormerPrefix(kafka, local logcopy.Log) (types.Offset, error) {
+	if kafka.Start == kafka.End || local.Start == local.End {
+		return 0, nil
+	}
+	// Kafka does not say where an epoch above its own ends.
+	lastEpoch, end := v.Marks.History.EndOffsetFor(v.View.Topics[v.Topic].Partitions[v.Partition].LeaderEpoch, local.Start, local.End)
+	divergence, err := v.findDivergence(end, lastEpoch)
+	kafka.End = min(kafka.End, divergence)
+	kafka.Start = max(kafka.Start, local.Start, kafka.End-formerSearch)
+	if err != nil || kafka.Start >= kafka.End {
+		return 0, err
+	}
+	return logcopy.IdenticalEnd(kafka, local)
+}
+
+// findDivergence searches the local log below an offset. It takes one round trip for each epoch that Kafka lacks whole.
+func (v *Visit) findDivergence(end types.Offset, lastEpoch types.LeaderEpoch) (types.Offset, error) {
+	mirrored := replica.Log{LogStart: v.Marks.LogStart, LogEnd: end, History: *v.Marks.History}
+	search := writeback.SearchDivergence(mirrored, lastEpoch)
 	for !search.Done {
 		end, err := v.epochEnd(search.Epoch)
 		if err != nil {

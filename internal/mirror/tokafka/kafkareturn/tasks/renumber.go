@@ -31,7 +31,7 @@ func (v *Visit) Committed(local logcopy.Log) (renumber.Local, error) {
 // findTail sets a survey's Tail. The records that an aborted return has renumbered are not part of the tail,
 // and if there are any, it returns their table.
 func (v *Visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renumber.Table, err error) {
-	history, err := v.history(s)
+	history, err := v.history(s, kafka, whole)
 	if err != nil {
 		return nil, err
 	}
