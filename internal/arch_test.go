@@ -98,7 +98,7 @@ var mirrorLayers = [][]string{
 	{"sharedsteps"},
 	{"planning", "driving", "asclient", "asguest"},
 	{"sourcerestore"},
-	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
+	{"failover", "failback", "switchover", "drill", "tokafka", "arrivals", "restore"},
 	{"mirror"},
 }
 
@@ -115,8 +115,8 @@ func breaksMirrorLayers(from, to string) bool {
 var waysToCopy = map[string][]string{
 	"core/standby/returnplan/clientplan": {"mirror/tokafka/kafkareturn/planning"},
 	"core/standby/returnplan/guestplan":  {"mirror/tokafka/kafkareturn/planning"},
-	"mirror/tokafka/asguest":             {"mirror/tokafka/kafkareturn"},
-	"mirror/tokafka/asclient":            {"mirror/tokafka/kafkareturn", "mirror/tokafka/sourcerestore"},
+	"mirror/tokafka/asguest":             {"mirror/tokafka"},
+	"mirror/tokafka/asclient":            {"mirror/tokafka", "mirror/tokafka/sourcerestore"},
 }
 
 // pureStd is all that internal/core may import of the standard library: no
@@ -293,7 +293,7 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/mirror", "crypto/rand", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/follow/copier", false)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/role/drill", true)
-	f("internal/mirror/tokafka/kafkareturn", "tidemark/internal/mirror/tokafka/asclient/copytasks", false)
+	f("internal/mirror/tokafka", "tidemark/internal/mirror/tokafka/asclient/copytasks", false)
 	f("internal/mirror/tokafka/kafkareturn/driving", "tidemark/internal/mirror/tokafka/asclient/copytasks", true)
 	f("internal/core/standby/returnplan/anotherplan", "tidemark/internal/core/standby/returnplan/clientplan", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror", true)

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 	"tidemark/internal/mirror/tokafka/truncation"
 )
 
@@ -133,7 +133,7 @@ func (m *Mirrors) LastVerify(name string) (status.VerifyReport, error) {
 }
 
 // Returns is the service that returns topics to Apache Kafka.
-func (m *Mirrors) Returns() *kafkareturn.Service { return m.returns }
+func (m *Mirrors) Returns() *tokafka.Service { return m.returns }
 
 // Truncations is the standby's part in truncating a stopped Kafka.
 func (m *Mirrors) Truncations() *truncation.Service { return m.truncations }

@@ -23,7 +23,7 @@ import (
 	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/opentxns"
@@ -46,7 +46,7 @@ type Mirrors struct {
 	restores    *restore.Service
 	cutovers    *cutovercopy.Service
 	setAside    *keptcopies.Service
-	returns     *kafkareturn.Service
+	returns     *tokafka.Service
 	truncations *truncation.Service
 	producers   *adopter.Service
 	openTxns    *opentxns.Service

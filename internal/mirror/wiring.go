@@ -25,7 +25,7 @@ import (
 	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/offsetlog"
 	"tidemark/internal/mirror/txn/pointfinder"
@@ -76,7 +76,7 @@ func assemble(env *host.Env) *Mirrors {
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
 		SetAside: m.setAside, IsSourceTopic: m.ReservedTopics().IsKnownAtSource,
 	})
-	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores, m.cutovers.Continue)
+	m.returns = tokafka.New(env, peers, m.failbacks.Failback, m.routes, m.restores, m.cutovers.Continue)
 	m.truncations = truncation.New(env, peers)
 	registerProbes(m)
 	m.arrivals = arrivals.New(arrivals.Deps{

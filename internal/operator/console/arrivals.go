@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/arrivals"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 )
 
 func (s *Server) mirrorClients(w http.ResponseWriter, r *http.Request) error {
@@ -29,7 +29,7 @@ func (s *Server) mirrorClients(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, report)
 }
 
-func fence(svc *kafkareturn.Service, ctx context.Context, name string, r status.FenceRequest) (Done, error) {
+func fence(svc *tokafka.Service, ctx context.Context, name string, r status.FenceRequest) (Done, error) {
 	lines, err := svc.Fence(ctx, name, r)
 	return Done{Message: lines}, err
 }

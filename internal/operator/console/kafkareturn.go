@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 )
 
 // guestRoute is polled several times a second. It carries out a return whose start has been audited.
@@ -19,20 +19,20 @@ const guestBytesMax = 16 << 20
 func (s *Server) returnRoutes() []route {
 	return []route{
 		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, previewReturn)},
-		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*kafkareturn.Service).Start)},
-		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, withFindings((*kafkareturn.Service).Status))},
-		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, withFindings((*kafkareturn.Service).Review))},
-		{"GET", "/api/v1/mirrors/{name}/return/waiting", returnHandler(s, withFindings((*kafkareturn.Service).Waiting))},
-		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
-		{"POST", guestRoute, returnHandler(s, (*kafkareturn.Service).GuestOrders)},
+		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*tokafka.Service).Start)},
+		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, withFindings((*tokafka.Service).Status))},
+		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, withFindings((*tokafka.Service).Review))},
+		{"GET", "/api/v1/mirrors/{name}/return/waiting", returnHandler(s, withFindings((*tokafka.Service).Waiting))},
+		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*tokafka.Service).Abort)},
+		{"POST", guestRoute, returnHandler(s, (*tokafka.Service).GuestOrders)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, previewSourceRestore)},
-		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
+		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*tokafka.Restorer).Start)},
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
-		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*kafkareturn.Restorer).Abort)},
+		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*tokafka.Restorer).Abort)},
 		{"GET", "/api/v1/mirrors/{name}/planning", returnHandler(s, planningProgress)},
 		{"POST", "/api/v1/client-properties", s.clientProperties},
-		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
-		{"POST", "/api/v1/mirrors/{name}/translate", returnHandler(s, (*kafkareturn.Service).Translate)},
+		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*tokafka.Service).SaveTail)},
+		{"POST", "/api/v1/mirrors/{name}/translate", returnHandler(s, (*tokafka.Service).Translate)},
 		{"GET", "/api/v1/mirrors/{name}/clients", s.mirrorClients},
 		{"GET", "/api/v1/mirrors/{name}/transactions", s.mirrorTransactions},
 		{"POST", "/api/v1/mirrors/{name}/fence", returnHandler(s, fence)},
@@ -40,7 +40,7 @@ func (s *Server) returnRoutes() []route {
 	}
 }
 
-func returnHandler[In, Out any](s *Server, call func(*kafkareturn.Service, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+func returnHandler[In, Out any](s *Server, call func(*tokafka.Service, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var in In
 		if err := readJSON(r, &in); err != nil {
@@ -56,9 +56,9 @@ func returnHandler[In, Out any](s *Server, call func(*kafkareturn.Service, conte
 
 // withFindings completes the status that read returns.
 func withFindings(
-	read func(*kafkareturn.Service, context.Context, string) (status.ReturnStatus, error),
-) func(*kafkareturn.Service, context.Context, string, struct{}) (status.ReturnStatus, error) {
-	return func(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+	read func(*tokafka.Service, context.Context, string) (status.ReturnStatus, error),
+) func(*tokafka.Service, context.Context, string, struct{}) (status.ReturnStatus, error) {
+	return func(svc *tokafka.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
 		st, err := read(svc, ctx, name)
 		st.Findings = briefing.Return(st)
 		return st, err
@@ -66,7 +66,7 @@ func withFindings(
 }
 
 func previewReturn(
-	svc *kafkareturn.Service, ctx context.Context, name string, r status.ReturnRequest,
+	svc *tokafka.Service, ctx context.Context, name string, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
 	plan, err := svc.Preview(ctx, name, r)
 	for p := &plan; p != nil; p = p.Recommendation {
@@ -75,7 +75,7 @@ func previewReturn(
 	return plan, err
 }
 
-func unfence(svc *kafkareturn.Service, ctx context.Context, name string, r status.UnfenceRequest) (Done, error) {
+func unfence(svc *tokafka.Service, ctx context.Context, name string, r status.UnfenceRequest) (Done, error) {
 	lines, err := svc.Unfence(ctx, name, r)
 	return Done{Message: lines}, err
 }
@@ -146,7 +146,7 @@ type PlanningProgress struct {
 	Step string `json:"step"`
 }
 
-func planningProgress(svc *kafkareturn.Service, _ context.Context, name string, _ struct{}) (PlanningProgress, error) {
+func planningProgress(svc *tokafka.Service, _ context.Context, name string, _ struct{}) (PlanningProgress, error) {
 	step, err := svc.PlanningStep(name)
 	return PlanningProgress{Step: step}, err
 }

@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -18,9 +18,9 @@ func (withoutMirrors) Image() *meta.Image { return meta.Empty("c") }
 
 func (withoutMirrors) NodeID() types.BrokerID { return 1 }
 
-func (*fakeMirrors) Returns() *kafkareturn.Service {
+func (*fakeMirrors) Returns() *tokafka.Service {
 	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
-	return kafkareturn.New(env, peer.NewRouter(env), nil, nil, nil, nil)
+	return tokafka.New(env, peer.NewRouter(env), nil, nil, nil, nil)
 }
 
 func (*fakeMirrors) Truncations() *truncation.Service {

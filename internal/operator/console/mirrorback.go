@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -27,7 +27,7 @@ type Changes interface {
 	Reopen(ctx context.Context, topics []string) ([]string, error)
 	Drills
 	// Returns is the service that returns topics to Apache Kafka.
-	Returns() *kafkareturn.Service
+	Returns() *tokafka.Service
 	Truncations() *truncation.Service
 	Arrivals() *arrivals.Service
 	OpenTransactions() *opentxns.Service

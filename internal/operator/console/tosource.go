@@ -6,23 +6,23 @@ import (
 
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka"
 )
 
-func restorerHandler[In, Out any](s *Server, call func(*kafkareturn.Restorer, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
-	return returnHandler(s, func(svc *kafkareturn.Service, ctx context.Context, name string, in In) (Out, error) {
+func restorerHandler[In, Out any](s *Server, call func(*tokafka.Restorer, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+	return returnHandler(s, func(svc *tokafka.Service, ctx context.Context, name string, in In) (Out, error) {
 		return call(svc.ToSource(), ctx, name, in)
 	})
 }
 
-func sourceRestoreStatus(r *kafkareturn.Restorer, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+func sourceRestoreStatus(r *tokafka.Restorer, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
 	st, err := r.Status(ctx, name)
 	st.Findings = briefing.Operation(st)
 	return st, err
 }
 
 func previewSourceRestore(
-	r *kafkareturn.Restorer, ctx context.Context, name string, q status.SourceRestoreRequest,
+	r *tokafka.Restorer, ctx context.Context, name string, q status.SourceRestoreRequest,
 ) (status.SourceRestorePlan, error) {
 	plan, err := r.Preview(ctx, name, q)
 	plan.Findings = briefing.SourceRestorePlan(plan)

@@ -1,4 +1,4 @@
-package kafkareturn
+package tokafka
 
 import (
 	"fmt"
