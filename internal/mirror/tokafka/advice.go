@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
 func finishAdvice(to *meta.ToSource) (lines []string) {
@@ -75,7 +76,7 @@ func restoreAdvice(ret *meta.Return) []string {
 }
 
 // advice says which cluster clients belong on.
-func advice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
+func advice(rec *meta.MirrorRecord, routes localstate.Routes) []note.Note {
 	ret := rec.Return
 	switch ret.Phase {
 	case meta.ReturnDone:
@@ -109,7 +110,7 @@ func outcomeFirst(lines []string) []note.Note {
 	return append(note.Outcome.Of("phase").For(lines[:first]...), note.Warning.Of("").For(lines[first:]...)...)
 }
 
-func clientAdvice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
+func clientAdvice(rec *meta.MirrorRecord, routes localstate.Routes) []note.Note {
 	ret, route := rec.Return, rec.Route
 	if ret.HandoverAt == 0 {
 		return findings.MoveClients.For("Kafka is the primary. Point producers at it, and restart every consumer there: " +

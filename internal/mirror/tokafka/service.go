@@ -20,7 +20,6 @@ import (
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/asclient/remirror"
 	"tidemark/internal/mirror/tokafka/asguest"
-	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
@@ -34,7 +33,7 @@ import (
 type Service struct {
 	env        *host.Env
 	peers      *peer.Router
-	routes     driving.Routes
+	routes     localstate.Routes
 	failback   sharedsteps.Failback
 	history    localstate.History
 	worker     *tasks.Worker
@@ -53,7 +52,7 @@ type Service struct {
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
 func New(
-	env *host.Env, peers *peer.Router, failback sharedsteps.Failback, routes driving.Routes, history localstate.History,
+	env *host.Env, peers *peer.Router, failback sharedsteps.Failback, routes localstate.Routes, history localstate.History,
 	continueCopies asguest.ContinueCopies,
 ) *Service {
 	svc := &Service{

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 )
 
@@ -47,17 +47,7 @@ type Way interface {
 // Cluster is what the phases need of the other nodes and services.
 type Cluster struct {
 	Peers  *peer.Router
-	Routes Routes
+	Routes localstate.Routes
 	Tails  Tails
 	Amend  Amend
-}
-
-// Routes moves the broker addresses that clients use. Without a hook it does nothing.
-type Routes interface {
-	Enabled() bool
-	HaveLeftSource(rec *meta.MirrorRecord) bool
-	ReturnObstacle(rec *meta.MirrorRecord, returning []string) string
-	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
-	Cut(ctx context.Context, mirror string, topics []string) error
-	Move(ctx context.Context, mirror string) *status.Route
 }

@@ -19,6 +19,16 @@ type History interface {
 	ACLsAt(ctx context.Context, mirror, at, archive string) (types.Millis, []acl.Binding, error)
 }
 
+// Routes moves the broker addresses that clients use. Without a hook it does nothing.
+type Routes interface {
+	Enabled() bool
+	HaveLeftSource(rec *meta.MirrorRecord) bool
+	ReturnObstacle(rec *meta.MirrorRecord, returning []string) string
+	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
+	Cut(ctx context.Context, mirror string, topics []string) error
+	Move(ctx context.Context, mirror string) *status.Route
+}
+
 // ControllerOf returns the broker that is the controller, or NoBroker.
 func ControllerOf(image *meta.Image) types.BrokerID {
 	if c, ok := image.Controller(); ok {

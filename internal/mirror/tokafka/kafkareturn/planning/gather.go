@@ -41,7 +41,7 @@ type gatherer struct {
 	*reader
 	// interruption is why the facts may lack some of Kafka's ACLs, quotas or users.
 	interruption error
-	hook         Hook
+	hook         localstate.Routes
 	request      status.ReturnRequest
 	targets      *targets
 }

@@ -19,19 +19,11 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
-// Hook is the route hook; see package route.
-type Hook interface {
-	Enabled() bool
-	HaveLeftSource(rec *meta.MirrorRecord) bool
-	ReturnObstacle(rec *meta.MirrorRecord, returning []string) string
-	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
-}
-
 // Service plans returns and restores, and remembers the options of recent previews.
 type Service struct {
 	env      *host.Env
 	peers    *peer.Router
-	hook     Hook
+	hook     localstate.Routes
 	history  localstate.History
 	previews previews
 	running  plannings
@@ -39,7 +31,7 @@ type Service struct {
 }
 
 // New returns the service and registers its operations.
-func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.History) *Service {
+func New(env *host.Env, peers *peer.Router, hook localstate.Routes, history localstate.History) *Service {
 	svc := &Service{env: env, peers: peers, hook: hook, history: history}
 	opRecall.Handle(peers, svc.previews.serve)
 	opFailedCommits.Handle(peers, svc.serveFailedCommits)
