@@ -101,7 +101,7 @@ func (t *TopicDraft) applicationFacts() writeback.TopicFacts {
 	keepsRecords := slices.ContainsFunc(t.Plan.Partitions, func(p meta.ReturnPartition) bool {
 		return p.End > 0 && !planrecord.Empties(t.Plan.Mode, p)
 	})
-	isChosen := t.Plan.Recreates() || t.Whole.Request.Guest || planrecord.Covers(t.Whole.Request.Append, t.Name)
+	isChosen := t.Plan.Recreates() || t.Whole.Draft.way().Truncates || planrecord.Covers(t.Whole.Request.Append, t.Name)
 	isWrong := f.NeedsRebuild != "" || f.LostTombstones && keepsRecords
 	if isWrong && !isChosen {
 		f.Mode = ""

@@ -73,7 +73,7 @@ func warnOfTwoPhase(p *Planning) {
 func planClients(p *Planning) {
 	d, ret := p.Draft, p.Draft.Return
 	p.Shown.MoveClients = ret.MoveClients
-	if !p.Facts.IsSource() && !ret.Guest {
+	if !p.Facts.IsSource() && !d.way().KeepsBatches {
 		d.Notes.Add(noteIdleProducers)
 	}
 	if !ret.MoveClients {

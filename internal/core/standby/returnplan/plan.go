@@ -227,7 +227,7 @@ func (p *Planning) leave(format string, names ...string) {
 func (p *Planning) state() State {
 	f := p.Facts
 	rebuilds := slices.ContainsFunc(p.Request.Rebuild, func(name string) bool { return f.Kafka.Topics[name] != nil })
-	mayShorten := rebuilds || p.Request.Guest || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
+	mayShorten := rebuilds || p.Draft.way().Truncates || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
 	var question StateQuestion
 	for _, name := range planrecord.Sorted(f.Groups.SharesAtKafka) {
 		if mayShorten || p.moves(name) {

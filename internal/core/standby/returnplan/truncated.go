@@ -123,7 +123,7 @@ func (tr truncation) place(t *TopicDraft) {
 				"Kafka. Start a majority of the replicas of"))
 		}
 	}
-	if len(tr.reports) == 0 || t.Plan.Recreates() || !t.WasMirrored || t.Whole.Request.Guest {
+	if len(tr.reports) == 0 || t.Plan.Recreates() || !t.WasMirrored || t.Whole.Draft.way().Truncates {
 		return
 	}
 	var missed []string // of every partition, because only a missed broker may have had a tail

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
@@ -116,7 +117,7 @@ func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st
 func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 	return len(rec.Truncated)+len(rec.Return.Unreplayed) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
 		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
-			return planrecord.Deletes(t.Mode, p) || len(p.Map) > 0 || rec.Return.Guest && len(rec.Return.Earlier) > 0
+			return planrecord.Deletes(t.Mode, p) || len(p.Map) > 0 || returnway.Of(rec.Return).Truncates && len(rec.Return.Earlier) > 0
 		})
 	})
 }
