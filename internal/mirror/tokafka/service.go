@@ -124,6 +124,7 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 	if err == nil {
 		ret.AfterSwitchover = (&adoption.Promotion{Mirror: rec}).Lossless()
 		ret.Unreplayed = svc.recovery.Unreplayed(ctx, rec)
+		err = svc.plans.SaveOldTail(ctx, rec, ret)
 	}
 	return ret, err
 }

@@ -53,6 +53,21 @@ func TestANewKafkaNeedsOnlyTheCredentialsThatItAccepts(t *testing.T) {
 	})
 }
 
+// The watch of the old cluster has not seen the tail yet, and saves nothing during a return.
+func TestAMigrationSavesTheOldClustersTail(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.startMirror("orders")
+		p.failOver()
+		old := p.kafka
+		p.startKafka(newAddress, newBehindRelay, nil)
+		old.produce("orders", "tail")
+		p.startReturn(status.ReturnRequest{To: toNewCluster.To, SkipFence: true})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantWaiting(1)
+	})
+}
+
 func TestADeclaredMirrorGetsAdviceOnItsConfiguration(t *testing.T) {
 	declared := map[string]string{"mirrors.standby.source": kafkaAddress}
 	inBubble(t, layout{here: declared}, func(t *testing.T, p *pair) {

@@ -8,8 +8,11 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/role/sizefence"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
@@ -30,10 +33,7 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 		return err
 	}
 	defer old.Close()
-	reaching, cancel := clock.WithTimeout(ctx, oldClusterTimeout)
-	defer cancel()
-	_, err = old.Metadata(reaching, []string{})
-	if err != nil && !errors.Is(err, source.ErrAuth) {
+	if !responds(ctx, old) {
 		return ctx.Err()
 	}
 	present, _ := kafkaadmin.Describe(ctx, old, g.topics) // a topic that cannot be read counts as unfenced
@@ -41,5 +41,34 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 		at := present[name]
 		return at.Code == source.CodeUnknownTopicOrPartition || sizefence.IsIntact(at) || planrecord.Has(f.Mirror.Fenced, name)
 	})
+	return ctx.Err()
+}
+
+func responds(ctx context.Context, old source.Writer) bool {
+	ctx, cancel := clock.WithTimeout(ctx, oldClusterTimeout)
+	defer cancel()
+	_, err := old.Metadata(ctx, []string{})
+	return err == nil || errors.Is(err, source.ErrAuth)
+}
+
+// SaveOldTail precedes a return to another cluster, after which nothing reads the old one any more. A failure becomes a loss in
+// the result, because the old cluster may be the reason for the move.
+func (svc *Service) SaveOldTail(ctx context.Context, rec *meta.MirrorRecord, ret *meta.Return) error {
+	if ret.ClusterID == rec.SourceClusterID || ret.AfterSwitchover && rec.SourceFence != nil {
+		return nil
+	}
+	old, err := svc.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	if !responds(ctx, old) {
+		return ctx.Err()
+	}
+	_, err = svc.SaveTail(ctx, rec, status.SaveTailRequest{Topics: planrecord.NamesOf(ret.Topics)})
+	if err != nil {
+		findings.Record(ret, findings.LeftBehind, "The old cluster may have unmirrored records that are not in the vault, so keep "+
+			"it until you have checked that: "+phrase.Brief(err.Error())+".")
+	}
 	return ctx.Err()
 }
