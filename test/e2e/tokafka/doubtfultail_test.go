@@ -128,6 +128,23 @@ func TestAReplayAfterARenumberingFindsANewerRecordWithAnEarlierTimestamp(t *test
 	})
 }
 
+func TestARenumberingAfterAnAbortedRebuildKeepsTheNewerValue(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		orders := []string{"orders"}
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "k=tail")
+		p.here.put("orders", "k=new")
+		p.copyOnly(status.ReturnRequest{Rebuild: orders})
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: orders, Renumber: orders})
+		p.kafka.wantEnd("orders", 0, 1)
+		p.wantWaiting(1)
+	})
+}
+
 func TestAKeyThatPartitionsAddedDuringTheLagHaveMovedWaits(t *testing.T) {
 	t.Parallel()
 	for name, isMirrored := range map[string]bool{"its newer record is mirrored": true, "both are in tails": false} {

@@ -276,6 +276,9 @@ func divergences(t *TopicDraft) (all []meta.Divergence) {
 		}
 		if failover := local.Failover; failover != nil {
 			d.At = failover.At
+			if abortedReplay(t) != nil && n >= len(t.Plan.Replay.Divergences) { // Kafka shares what that return has copied too
+				d.Offset = min(d.Offset, failover.LogEnd)
+			}
 			// Mirrored records that Kafka has lost are older than whatever it has instead.
 			d.Renumbered = d.Offset < failover.LogEnd && !t.Plan.Renumber // the cutover sets it for such a topic
 			d.Offset = max(d.Offset, failover.LogEnd)
