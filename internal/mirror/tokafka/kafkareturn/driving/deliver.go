@@ -14,9 +14,11 @@ import (
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
 )
 
 // Tails reads the ledger's entries of the topics that a return delivers. open are in the order of their replay, and
@@ -54,7 +56,28 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	})
 }
 
-// addKafkaRetention sets the parts' KafkaRetention.
+// defaultRetention returns "" if Kafka hides it. A topic shows it only if the brokers set it in milliseconds.
+func (d *returnDriver) defaultRetention(ctx context.Context, topic string) (string, error) {
+	shown, err := d.Kafka.DefaultRetention(ctx, topic)
+	if err != nil || shown != 0 {
+		return strconv.FormatInt(int64(shown), 10), err
+	}
+	cluster, err := d.Kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return "", err
+	}
+	var brokers []types.BrokerID
+	for _, b := range cluster.Brokers {
+		brokers = append(brokers, b.ID)
+	}
+	values, err := inherit.Read(ctx, d.Kafka, brokers)
+	if err != nil && source.CodeOf(err) == source.CodeNone {
+		return "", err
+	}
+	return values.TopicDefaults()[writeback.RetentionMs], nil
+}
+
+// addKafkaRetention sets the parts' KafkaRetention. It stays 0 for a default that Kafka does not show.
 func (d *returnDriver) addKafkaRetention(ctx context.Context, parts []tasks.Part) error {
 	if len(parts) == 0 {
 		return nil
@@ -63,12 +86,11 @@ func (d *returnDriver) addKafkaRetention(ctx context.Context, parts []tasks.Part
 	if err != nil {
 		return err
 	}
-	inherited, err := d.Kafka.DefaultRetention(ctx, parts[0].Topic)
+	fallback, err := d.defaultRetention(ctx, parts[0].Topic)
 	if err != nil {
 		return err
 	}
 	const key = writeback.RetentionMs
-	fallback := strconv.FormatInt(int64(inherited), 10)
 	for i, p := range parts {
 		at := present[p.Topic]
 		own := at.Set[key]
