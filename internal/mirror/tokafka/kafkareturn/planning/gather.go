@@ -410,7 +410,7 @@ func (g *gatherer) findTails(ctx context.Context) error {
 	}
 	m := &g.facts.Mirror
 	m.WasTruncated, m.Truncated = true, truncation.Brokers(g.image, g.rec)
-	hasReturned := len(m.StillMirrored) > 0 || g.rec.Stay != nil && len(g.rec.Stay.Remaining) > 0
+	hasReturned := g.rec.Stay != nil && len(g.rec.Stay.Remaining) > 0
 	m.MayHideMissed = hasReturned || len(g.facts.Unselected) > 0 && truncation.HasUnseenReplicas(g.image, g.rec)
 	var partitions []types.TopicPartition
 	for _, part := range g.partsOf(g.topics...) {
