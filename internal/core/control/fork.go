@@ -117,7 +117,8 @@ func (t ForkedTopic) check(image *meta.Image, restore bool) error {
 		isPromoted := p.Writable && len(p.Promotions) > 0 && (p.Mirror == nil || p.Promotions[0].CutoverAt != 0) &&
 			p.LeaderEpoch == p.Promotions[0].PromotedEpoch
 		continuesKafka := p.IsMirror() && p.Timelines.BeginsAtKafka()
-		assert.That((isPromoted || continuesKafka) && len(p.Timelines) == 1 && p.InISR(p.Leader), "I-311: fork %s-%d begins as %+v", t.Name, n, p)
+		assert.That((isPromoted || continuesKafka) && len(p.Timelines) == 1 && p.InISR(p.Leader),
+			"I-311: fork %s-%d begins as %+v", t.Name, n, p)
 		if len(p.ISR) < p.MinISRNow() && !restore {
 			return fmt.Errorf("%w: %s-%d has %d of %d in-sync replicas", ErrInvalidReplication, t.Name, n, len(p.ISR), p.MinISRNow())
 		}

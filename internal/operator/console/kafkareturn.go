@@ -40,7 +40,9 @@ func (s *Server) returnRoutes() []route {
 	}
 }
 
-func returnHandler[In, Out any](s *Server, call func(*tokafka.Service, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+func returnHandler[In, Out any](
+	s *Server, call func(*tokafka.Service, context.Context, string, In) (Out, error),
+) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var in In
 		if err := readJSON(r, &in); err != nil {

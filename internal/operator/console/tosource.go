@@ -9,7 +9,9 @@ import (
 	"tidemark/internal/mirror/tokafka"
 )
 
-func restorerHandler[In, Out any](s *Server, call func(*tokafka.Restorer, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+func restorerHandler[In, Out any](
+	s *Server, call func(*tokafka.Restorer, context.Context, string, In) (Out, error),
+) func(http.ResponseWriter, *http.Request) error {
 	return returnHandler(s, func(svc *tokafka.Service, ctx context.Context, name string, in In) (Out, error) {
 		return call(svc.ToSource(), ctx, name, in)
 	})

@@ -32,7 +32,8 @@ func (s *Service) Continue(ctx context.Context, mirror string, topics []string) 
 			failure = r.create(ctx, complete, stored)
 		}
 		if left := where(missing, func(c *meta.CutoverCopy) bool { return !slices.Contains(complete, c) }); len(left) > 0 {
-			failure = errors.Join(failure, fmt.Errorf("no running node has all partitions of %s", phrase.Names(namesOf(left))), stored.fault)
+			incomplete := fmt.Errorf("no running node has all partitions of %s", phrase.Names(namesOf(left)))
+			failure = errors.Join(failure, incomplete, stored.fault)
 		}
 		return errors.Join(failure, s.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 			return r.detach(image, stored), nil

@@ -33,7 +33,8 @@ func (s *Saved) Writers() writeback.TailWriters {
 func (s *Saved) IsContestedBy(other Saved) bool {
 	last := min(s.To, other.To) - 1
 	haveRecords := s.DataRecords() > 0 && other.DataRecords() > 0 // a second truncation may remove only a marker
-	return haveRecords && other.Cause == s.Cause && last >= max(s.Truncated.Point, other.Truncated.Point) && s.EpochAt(last) != other.EpochAt(last)
+	return haveRecords && other.Cause == s.Cause && last >= max(s.Truncated.Point, other.Truncated.Point) &&
+		s.EpochAt(last) != other.EpochAt(last)
 }
 
 // FindSaved returns the copies that the running nodes have. After an error, those of some nodes are missing.
