@@ -175,6 +175,8 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 		p.absent = append(p.absent, tp)
 	case isLeaving && isLedByKafka(l) && !slices.ContainsFunc(slices.Concat(staying, move.Adding), isOutOfSync):
 		reassign(staying) // an unclean election does not complete a reassignment, and no replica is left to join the ISR
+	case isLeaving && len(own) == 0: // the broker does not show the new replica yet, which needs an election
+		p.undecided = append(p.undecided, tp)
 	case isLeaving && t == nil: // the new replica may have much to copy
 	case isLeaving, r.reassigned[tp]:
 		p.joining = append(p.joining, tp)

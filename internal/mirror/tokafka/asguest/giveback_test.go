@@ -82,6 +82,7 @@ func TestReleaseSteps(t *testing.T) {
 	f("other", 3, ids{3, 1, guest}, ids{3}, leaving, "", "")
 	f("other", 3, ids{2, guest, 3}, ids{3}, &source.Move{Adding: ids{2}, Removing: ids{3}}, "undecided;", "[2 1];")
 	f("other", nobody, ids{1, guest}, nil, leaving, "unclean;")
+	f("other", nobody, ids{guest}, nil, &source.Move{Adding: ids{1}, Removing: ids{guest}}, "undecided;", "undecided;")
 	f("other", nobody, ids{1, 9, guest}, nil, leaving, "absent;")
 	f("other", nobody, ids{1, 2}, nil, nil, "")
 }
