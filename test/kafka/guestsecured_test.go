@@ -69,6 +69,24 @@ func (g *guestCase) requireOnlyBrokersFetch(secured cluster.Secured, address str
 			g.t.Errorf("%s gets %+v", who, resp)
 		}
 	}
+	if secured.Protocol != "SSL" {
+		g.requireNoOffsetsMidLogin(secured, address)
+	}
+}
+
+// requireNoOffsetsMidLogin sends ListOffsets in place of SaslAuthenticate, which Kafka rejects with a well-formed response.
+func (g *guestCase) requireNoOffsetsMidLogin(secured cluster.Secured, address string) {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(secured.CA.Cert)
+	conn := client(g.t, address, kgo.DialTLSConfig(config), kgo.ClientID("adminclient-1")).SeedBrokers()[0]
+	_, err := (&kmsg.SASLHandshakeRequest{Mechanism: "SCRAM-SHA-512"}).RequestWith(g.ctx, conn)
+	must.NoError(g.t, err)
+	req, part := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	part.Timestamp = -1
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: g.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}}
+	if resp, err := req.RequestWith(g.ctx, conn); err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0 {
+		g.t.Errorf("a client that has not logged in gets %+v", resp)
+	}
 }
 
 // connectAs has no certificate and no SASL for an empty user.

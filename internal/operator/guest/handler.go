@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -118,6 +119,12 @@ func ownConfigs(req *wire.Request) kmsg.Response {
 	return nil
 }
 
+// afterAuthorization has the codes with which a real broker responds to ListOffsets only once it has authorized the client.
+var afterAuthorization = []errcode.Code{
+	errcode.None, errcode.NotLeaderOrFollower, errcode.UnknownTopicOrPartition, errcode.FencedLeaderEpoch,
+	errcode.UnknownLeaderEpoch, errcode.OffsetNotAvailable,
+}
+
 // listForTool gives Kafka's tools the log ends, without which they fail for all topics. A real broker checks their rights.
 func (h *handler) listForTool(c *connection, req *wire.Request) (*wire.Response, error) {
 	body, err := req.Decode()
@@ -130,7 +137,7 @@ func (h *handler) listForTool(c *connection, req *wire.Request) (*wire.Response,
 	}
 	for _, topic := range checked.Topics {
 		for _, p := range topic.Partitions {
-			if errcode.Code(p.ErrorCode) == errcode.TopicAuthorizationFailed {
+			if !slices.Contains(afterAuthorization, errcode.Code(p.ErrorCode)) {
 				return wire.Encode(req, checked), nil // the client asks again for the other topics
 			}
 		}
