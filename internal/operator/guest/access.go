@@ -63,6 +63,12 @@ func (a *access) add(ctx context.Context, e *endpoint) error {
 	return a.refresh(ctx)
 }
 
+// remove leaves an endpoint without a route, so that its port serves nobody.
+func (a *access) remove(ctx context.Context, e *endpoint) error {
+	a.endpoints = slices.DeleteFunc(a.endpoints, func(other *endpoint) bool { return other == e })
+	return a.refresh(ctx)
+}
+
 func (a *access) refresh(ctx context.Context) error {
 	md, err := a.kafka.Metadata(ctx, []string{})
 	if err != nil {

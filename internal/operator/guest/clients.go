@@ -41,13 +41,23 @@ func (s *Site) clientEndpoint(name string) (endpoint, error) {
 		return endpoint{}, err
 	}
 	transport, hasSASL := strings.CutPrefix(protocol, "SASL_")
-	// With SASL, Kafka asks for certificates only by the listener's own setting.
-	file := slices.DeleteFunc(slices.Clone(s.file), func(c config.Setting) bool { return hasSASL && c.Key == "ssl.client.auth" })
+	file := slices.DeleteFunc(slices.Clone(s.file), func(c config.Setting) bool {
+		// With SASL, Kafka asks for certificates only by the listener's own setting. Clients check names even if brokers do not.
+		return hasSASL && c.Key == "ssl.client.auth" || strings.HasSuffix(c.Key, "ssl.endpoint.identification.algorithm")
+	})
 	e, err := file.endpoint(name, transport, address, s.log)
+	isOpen := err == nil && !hasSASL && !e.isCertified
+	if isOpen && address == "" && s.authenticatesBrokers() { // a free port would bypass the firewall that protects it
+		return endpoint{}, fmt.Errorf("it has no login, so it needs a protected address, as %s://HOST:PORT in --guest-address", name)
+	}
 	const key = "sasl.enabled.mechanisms"
 	mechanisms := cmp.Or(file.get("listener.name."+strings.ToLower(name)+"."+key), file.get(key), auth.GSSAPI)
 	e.protocol, e.isCertified, e.isKerberos = protocol, e.isCertified && !hasSASL, hasSASL && strings.Contains(mechanisms, auth.GSSAPI)
 	return e, err
+}
+
+func (s *Site) authenticatesBrokers() bool {
+	return s.isCertified || strings.HasPrefix(s.protocol, "SASL_")
 }
 
 // isDirect reports whether a listener's clients can be expected to reach a free port of this machine. They cannot if the
@@ -97,7 +107,8 @@ func (g *Guest) listen(ctx context.Context, e *endpoint) error {
 	e.port = int32(bound.(*net.TCPAddr).Port)
 	own, err := source.DialDirect(ctx, e.brokers, e.address())
 	if err != nil {
-		return fmt.Errorf("a connection to the guest has failed; name a trusted address with --guest-address: %w", err)
+		return errors.Join(fmt.Errorf("a connection to the guest has failed; name a trusted address with --guest-address: %w", err),
+			g.access.remove(ctx, e))
 	}
 	own.Close()
 	g.endpoints = append(g.endpoints, e)

@@ -38,3 +38,20 @@ advertised.listeners=`
 		t.Errorf("an unknown listener: %v", err)
 	}
 }
+
+func TestAListenerWithoutALoginGetsNoFreePortAtASecuredKafka(t *testing.T) {
+	t.Setenv("KAFKA_OPTS", "")
+	const file = brokerNode + `listeners=peers://127.0.0.1:9092,local://127.0.0.1:9094,CONTROLLER://:9093
+inter.broker.listener.name=peers
+listener.security.protocol.map=peers:SASL_PLAINTEXT,local:PLAINTEXT,CONTROLLER:PLAINTEXT
+sasl.enabled.mechanisms=PLAIN
+sasl.mechanism.inter.broker.protocol=PLAIN
+listener.name.peers.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";`
+	for addresses, isServed := range map[string]bool{"": false, "127.0.0.1:7000,local://127.0.0.1:7001": true} {
+		site, err := readSite(t, file, addresses)
+		authtest.Check(t, err)
+		if _, err := site.clientEndpoint("LOCAL"); (err == nil) != isServed {
+			t.Errorf("with the addresses %q: %v", addresses, err)
+		}
+	}
+}
