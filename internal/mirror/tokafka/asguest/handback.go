@@ -81,7 +81,8 @@ func (d *Return) unregister(ctx context.Context) error {
 	d.desk.dismiss()
 	err := d.Kafka.UnregisterBroker(ctx, takeover.Guest)
 	if source.CodeOf(err) == errcode.PolicyViolation { // a guest that still runs asks for the fence, with or without orders
-		return errors.New("waiting until Kafka has fenced the guest, which has too many partitions to be unregistered before that")
+		return errors.New("waiting until Kafka has fenced the guest, which has too many partitions to be unregistered before that; " +
+			"if this lasts, stop the guest's command")
 	}
 	if err != nil {
 		return err

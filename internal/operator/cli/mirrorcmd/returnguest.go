@@ -110,8 +110,12 @@ func (c *mirrorReturnCmd) previewWithGuest(
 	ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
 	p, err := c.previewSettled(ctx, s, cl, r)
-	if err != nil || c.guest == nil || p.Resumes || len(p.Blockers) > 0 || c.guest.ClusterID() != p.ClusterID {
+	if err != nil || c.guest == nil || len(p.Blockers) > 0 || c.guest.ClusterID() != p.ClusterID {
 		return p, err
+	}
+	p.Findings = append(p.Findings, c.listenerNotes()...)
+	if p.Resumes {
+		return p, nil
 	}
 	var topics, created []string
 	for _, t := range p.Topics {
@@ -123,7 +127,6 @@ func (c *mirrorReturnCmd) previewWithGuest(
 	if err := c.guest.CheckTopics(ctx, topics); err != nil {
 		return p, fmt.Errorf("--broker-config: %w", err)
 	}
-	p.Findings = append(p.Findings, c.listenerNotes()...)
 	highest, err := c.guest.HighestProducerID(ctx, topics, created)
 	if wait := time.Duration(highest/guest.ProducerIDsPerSecond) * time.Second; wait >= noticeableWait {
 		n := note.Warning.Of("producer-ids").Says("Unless Kafka has issued them already, the guest first uses up %d producer ids, "+
