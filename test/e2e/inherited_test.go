@@ -1,8 +1,11 @@
 package e2e
 
 import (
+	"bytes"
 	"maps"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -160,4 +165,40 @@ func TestARemovedRetentionFallsBackToTheSourcesDefault(t *testing.T) {
 	must.NoError(t, err, altered[0].Err)
 	awaitTopicSetting(t, standby, "orders", "max.message.bytes", "5000", true)
 	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", true)
+}
+
+func TestARemovedRetentionIsGoneIfTheDefaultsAgree(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t), startStandby(t)
+	source.CreateTopic(t, "orders", 1, nil)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.retention.ms": "-1"}})
+	awaitTopicSetting(t, standby, "orders", "retention.bytes", "-1", true)
+	failover(t, standby)
+	removal := []kadm.AlterConfig{{Name: "retention.bytes", Op: kadm.DeleteConfig}}
+	altered, err := standby.Admin(t).AlterTopicConfigs(t.Context(), removal, "orders")
+	must.NoError(t, err, altered[0].Err)
+	awaitTopicSetting(t, standby, "orders", "retention.bytes", "-1", false)
+}
+
+func TestATopicOfThePreviousLevelHasNoSourceDefaults(t *testing.T) {
+	t.Parallel()
+	features := meta.SupportedFeatures()
+	features[meta.FeatureMetadata] = meta.LevelRange{Min: meta.LevelLatest - 1, Max: meta.LevelLatest - 1}
+	unlimited := harness.WithSetting("log.retention.ms", "-1")
+	c := harness.StartCluster(t, 1, append(slices.Clone(quick), unlimited, harness.WithOptions(server.Options{Features: features}))...)
+	var hasDefaults atomic.Bool
+	_, release := c.Stores[1].Keep(func(txn metastore.Txn) bool {
+		if slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return bytes.Contains(op.Value, []byte(`"defaults":{"retention`)) }) {
+			hasDefaults.Store(true)
+		}
+		return false
+	})
+	defer release()
+	source := harness.StartBroker(t, unlimited)
+	source.CreateTopic(t, "orders", 1, nil)
+	mirrorOf(t, c.Any(), mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, c.Any(), "orders", "retention.ms", "-1", true)
+	if hasDefaults.Load() {
+		t.Error("a record has a field that the previous release rejects")
+	}
 }

@@ -403,6 +403,7 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	}
 	err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		req.ReplicationFactor = host.Replicas(image, syncer.link.Settings())
+		dropNewerFields(image, req.Original)
 		return syncer.whileRunning(image, len(t.Partitions), func(states []meta.MirrorState, limits control.Limits) ([]meta.Plan, error) {
 			for i := range states {
 				states[i].ChosenStart = starts.offsets[i]

@@ -45,9 +45,7 @@ func (syncer *Syncer) recordAdded(ctx context.Context, m *source.Metadata, befor
 // rememberOriginal stores what a return needs to create the topic again. Only the controller's node writes it.
 func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, original *meta.OriginalTopic) error {
 	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
-		if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
-			original.Defaults = nil
-		}
+		dropNewerFields(image, original)
 		t, ok := image.TopicByName(topic)
 		if !ok || !syncer.writesSecurity(image) || t.Record.Original.Equal(original) {
 			return nil, nil
@@ -57,4 +55,11 @@ func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, origin
 		}
 		return control.SetOriginal(image, t, original, syncer.link.Node.Me())
 	})
+}
+
+// dropNewerFields removes what the previous release cannot decode, while the cluster can still roll back to it.
+func dropNewerFields(image *meta.Image, original *meta.OriginalTopic) {
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		original.Defaults = nil
+	}
 }

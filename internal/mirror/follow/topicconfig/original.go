@@ -19,7 +19,8 @@ func (p Policy) Original(listed *source.Topic, at source.TopicConfigs, r Result)
 		if own[key] && !copied && !IsRetention(key) && !strings.HasSuffix(key, ".throttled.replicas") {
 			o.Configs[key] = value
 		}
-		if !own[key] && copied && r.Configs[key] == value && (IsRetention(key) || key == "cleanup.policy") {
+		deletes := IsRetention(key) || key == "cleanup.policy"
+		if deletes && !own[key] && copied && r.Configs[key] == value && !p.isDefaultEverywhere(key, value) {
 			if o.Defaults == nil {
 				o.Defaults = map[string]string{}
 			}
@@ -32,6 +33,11 @@ func (p Policy) Original(listed *source.Topic, at source.TopicConfigs, r Result)
 		}
 	}
 	return o
+}
+
+// isDefaultEverywhere reports whether a topic without a setting has a value on every node.
+func (p Policy) isDefaultEverywhere(key, value string) bool {
+	return value == p.Node.TopicText(nil, key) && len(p.Defaults.SetOnNodes(key)) == 0 && !p.Node.SetsTopicDefault(key)
 }
 
 // ReplicasOf returns a topic's replication factor. A partition that is being reassigned has more replicas.
