@@ -160,7 +160,7 @@ func (m *Mirrors) rewindableOf(name string) *rewind.Mirror {
 	if r := m.run(name); r != nil {
 		return &rewind.Mirror{
 			Copiers: r.copiers, Groups: r.groups, Transactional: r.history.TransactionalGroups,
-			SampledAt: r.history.SampledAt, WithoutTailAt: r.watch.WithoutTailAt,
+			SampledAt: r.history.SampledAt, TailTimes: r.watch.TailTimes,
 		}
 	}
 	return nil

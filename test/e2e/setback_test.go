@@ -358,6 +358,9 @@ func TestAnEarlierFailoverWithoutATailNeedsNoChoice(t *testing.T) {
 	harness.Eventually(t, "the watch has confirmed the offset", func() bool {
 		return len(standby.Mirrors().Rewinds().Preview(harness.Context(t), rewind.Scope{Mirror: "m"})) == 0
 	})
+	s.source.Stop(t)
+	s.restartStandby(t)
+	terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes")
 }
 
 func TestARestartedLeaderDatesAnOldConsistentPoint(t *testing.T) {

@@ -10,10 +10,12 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
@@ -44,8 +46,8 @@ type Watcher struct {
 	// counted has the partitions whose records at the source the last check has counted, and checkedAt is when it ended.
 	counted   map[meta.PartitionID]bool
 	checkedAt types.Millis
-	// withoutTail has the results of WithoutTailAt.
-	withoutTail map[meta.PartitionID]types.Millis
+	// tails has the results of TailTimes.
+	tails map[meta.PartitionID]rewind.TailTimes
 	// kind is that of the source if the last check reached it, and failure why it did not.
 	kind, failure string
 	// unmatched has the topics of the last complete listing that had no copy here, or is nil.
@@ -114,6 +116,7 @@ func (w *Watcher) Loop() {
 		w.count()
 		if isIdle || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
 			w.setResult("", nil, nil)
+			w.noteTails(nil, 0)
 			w.fence.Reset()
 			w.checks = 0
 			w.keepUnmatched(&source.Metadata{})
@@ -126,7 +129,7 @@ func (w *Watcher) Loop() {
 		began, beganAt := clock.Now(w.link.Ctx), w.link.Node.Now()
 		kind, err := w.look(source.Skipping(w.link.Ctx, w.IsSilent), list)
 		w.setResult(kind, list, err)
-		w.noteWithoutTail(list, beganAt)
+		w.noteTails(list, beganAt)
 		if kind == status.SourceKafka && w.SawKafka != nil {
 			w.SawKafka(clientsEnds(list))
 		}
@@ -560,24 +563,29 @@ func (w *Watcher) IsCounted(id meta.PartitionID, promotedAt types.Millis) bool {
 	return w.counted[id] && w.checkedAt >= max(promotedAt, now-countLasts)
 }
 
-// WithoutTailAt returns when a check last found that the source has nothing that a promoted partition lacks, or 0.
-func (w *Watcher) WithoutTailAt(id meta.PartitionID) types.Millis {
+// TailTimes returns what the checks have found of a promoted partition's tail, or the zero value before the first one.
+func (w *Watcher) TailTimes(id meta.PartitionID) rewind.TailTimes {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.withoutTail[id]
+	return w.tails[id]
 }
 
-func (w *Watcher) noteWithoutTail(checked []*target, began types.Millis) {
+func (w *Watcher) noteTails(checked []*target, began types.Millis) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	next := make(map[meta.PartitionID]types.Millis, len(checked))
+	next := make(map[meta.PartitionID]rewind.TailTimes, len(checked))
 	for _, t := range checked {
-		next[t.id] = w.withoutTail[t.id]
-		if s := w.seen[t.id]; t.isCounted && (!t.hasEnd || s != nil && s.shown.End == t.end && s.shown.Unmirrored == 0) {
-			next[t.id] = began
+		times, s := w.tails[t.id], w.seen[t.id]
+		if t.isCounted && (!t.hasEnd || s != nil && s.shown.End == t.end && s.shown.Unmirrored == 0) {
+			times.Absent = began
 		}
+		isGrowing := s != nil && s.alarm != nil && began-s.alarm.LastAt < restorepoint.MaxRewind
+		if times.Quiet == 0 || t.isCounted && !isGrowing {
+			times.Quiet = began
+		}
+		next[t.id] = times
 	}
-	w.withoutTail = next
+	w.tails = next
 }
 
 func (w *Watcher) setResult(kind string, checked []*target, err error) {

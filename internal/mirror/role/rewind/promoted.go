@@ -2,12 +2,26 @@ package rewind
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 )
 
 // An application's output can fail over before its input. If the source keeps running, the mirror then copies offsets whose
 // output stays at the source. So a promoted partition is stale too, from the time when the source had nothing more.
+
+// TailTimes dates the checks of a promoted partition at its source. A leader keeps it in memory only.
+type TailTimes struct {
+	// Absent is when the source last had nothing that the partition lacks, or 0.
+	Absent types.Millis `json:"absent,omitempty"`
+	// Quiet is when a check last found that clients have stopped writing there. Until then it is when the checks began.
+	Quiet types.Millis `json:"quiet,omitempty"`
+}
+
+type promotedPartition struct {
+	types.TopicPartition
+	TailTimes
+}
 
 // earlierPromotion returns a partition's promotion from a mirror's source, if that has happened while the mirror was copying.
 func earlierPromotion(image *meta.Image, own *meta.MirrorRecord, rec *meta.PartitionRecord) *meta.PromotionRecord {
@@ -26,7 +40,7 @@ func earlierPromotion(image *meta.Image, own *meta.MirrorRecord, rec *meta.Parti
 }
 
 // promotedHere reports what the watches of the source know about the earlier promotions that this node leads.
-func (s *Service) promotedHere(image *meta.Image, mirror string) (list []setback.Stale) {
+func (s *Service) promotedHere(image *meta.Image, mirror string) (list []promotedPartition) {
 	own, exists := image.Mirror(mirror)
 	if !exists {
 		return nil
@@ -37,16 +51,18 @@ func (s *Service) promotedHere(image *meta.Image, mirror string) (list []setback
 	for _, l := range s.env.LedHere(image, isEarlier) {
 		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
 		if m := s.mirrorOf(rec.Mirror.Name); m != nil {
-			list = append(list, setback.Stale{TopicPartition: l.Name, Copied: m.WithoutTailAt(l.ID)})
+			list = append(list, promotedPartition{l.Name, m.TailTimes(l.ID)})
 		}
 	}
 	return list
 }
 
 // considerPromoted adds the stale ones among the earlier promotions. It leaves out those that no contact with the source has
-// followed, because their own failover has set the groups back.
+// followed, because their own failover has set the groups back. A promotion that is too old to need no choice counts only
+// while its tail waits in the vault, grows, or cannot be checked although the source responds.
 func (s *Service) considerPromoted(plan *setback.Plan, own *meta.MirrorRecord, found surveyed) {
 	image, contact := s.env.Node.Image(), found.LastContact(found.earlier...)
+	savedAt := waitingTails(image)
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			made := earlierPromotion(image, own, p.Record)
@@ -54,11 +70,24 @@ func (s *Service) considerPromoted(plan *setback.Plan, own *meta.MirrorRecord, f
 				continue
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}
-			saved := p.Record.SavedTail
-			wasWatched := saved.FailedOverAt == made.At && saved.To == made.LogEnd
-			if found.withoutTail[tp] > 0 || !wasWatched { // a restarted leader has only the watch's stored result
-				plan.Consider(tp, max(made.CompleteAt, found.withoutTail[tp]))
+			tail := found.tails[tp]
+			complete := max(made.CompleteAt, tail.Absent)
+			mayGrow := tail.Quiet > 0 && contact-tail.Quiet > restorepoint.MaxRewind
+			if mayGrow || savedAt[tp] >= made.At || plan.ReadAt-complete <= restorepoint.MaxRewind {
+				plan.Consider(tp, complete)
 			}
 		}
 	}
+}
+
+// waitingTails returns when each partition's newest tail was saved, of those that are neither replayed nor waived.
+func waitingTails(image *meta.Image) map[types.TopicPartition]types.Millis {
+	savedAt := map[types.TopicPartition]types.Millis{}
+	for e := range image.Ledger() {
+		if r := e.Record; r.Kind == meta.LedgerSaved && r.IsOpen() {
+			tp := types.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+			savedAt[tp] = max(savedAt[tp], r.SavedAt)
+		}
+	}
+	return savedAt
 }

@@ -33,8 +33,8 @@ type Mirror struct {
 	Transactional func() []status.TransactionalGroup
 	// SampledAt is when the source was last sampled with nothing beyond an offset, or -1. It outlasts a restart.
 	SampledAt func(types.TopicPartition, types.Offset) types.Millis
-	// WithoutTailAt is when the source was last seen to have nothing that a promoted partition lacks, or 0.
-	WithoutTailAt func(meta.PartitionID) types.Millis
+	// TailTimes is what the watch of the source knows of a promoted partition.
+	TailTimes func(meta.PartitionID) TailTimes
 }
 
 // Service has this node's knowledge of each mirror's progress, and takes part in the failovers of other nodes.

@@ -44,7 +44,7 @@ type surveyResponse struct {
 	Led        map[string][]ledPartition `json:"led,omitempty"`
 	SourceEnds groupsync.SourceEnds      `json:"sourceEnds,omitzero"`
 	Earlier    setback.Progress          `json:"earlier,omitzero"`
-	Promoted   []setback.Stale           `json:"promoted,omitempty"`
+	Promoted   []promotedPartition       `json:"promoted,omitempty"`
 }
 
 type ledPartition struct {
@@ -58,8 +58,8 @@ type surveyed struct {
 	setback.Survey
 	earlier []setback.Progress
 	logs    map[types.TopicPartition]setback.Range
-	// withoutTail has the result of Mirror.WithoutTailAt for the partitions that were promoted earlier.
-	withoutTail map[types.TopicPartition]types.Millis
+	// tails has the partitions that were promoted earlier.
+	tails map[types.TopicPartition]TailTimes
 	// clocks has how far the clock of each node that has responded is ahead of this one's.
 	clocks map[types.BrokerID]types.Millis
 }
@@ -71,7 +71,7 @@ func takesPart(mirror string) func(*meta.Topic, *meta.Partition) bool {
 func (s *Service) survey(ctx context.Context, mirror string, request surveyRequest) surveyed {
 	image, includes := s.env.Node.Image(), takesPart(mirror)
 	found := surveyed{logs: map[types.TopicPartition]setback.Range{}, clocks: map[types.BrokerID]types.Millis{}}
-	found.Reports, found.withoutTail = map[types.TopicPartition]setback.Report{}, map[types.TopicPartition]types.Millis{}
+	found.Reports, found.tails = map[types.TopicPartition]setback.Report{}, map[types.TopicPartition]TailTimes{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if includes(t, p) {
@@ -100,7 +100,7 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 		found.ReadAt, found.FetchDelay = max(found.ReadAt, setback.Shift(r.ReadAt, -ahead)), max(found.FetchDelay, r.FetchDelay)
 		found.earlier = append(found.earlier, r.Earlier.Shifted(-ahead))
 		for _, p := range r.Promoted {
-			found.withoutTail[p.TopicPartition] = setback.Shift(p.Copied, -ahead)
+			found.tails[p.TopicPartition] = TailTimes{Absent: setback.Shift(p.Absent, -ahead), Quiet: setback.Shift(p.Quiet, -ahead)}
 		}
 		for topic, led := range r.Led {
 			for _, l := range led {
