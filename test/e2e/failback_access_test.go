@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
@@ -145,6 +148,52 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 	}
 }
 
+// With one in-sync replica of the two that it needs, one topic waits, while the other one is copied.
+func TestATopicWhoseFailbackIsAbandonedKeepsItsGrants(t *testing.T) {
+	t.Parallel()
+	options := []harness.Option{
+		harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS"),
+		harness.WithSetting("mirror.acl.sync.ms", "10"),
+	}
+	a, cluster := startSideWith(t, "A", 3, options...)
+	b, _ := startSideWith(t, "B", 1, options...)
+	a.createTopic(t, 1)
+	a.write(t, 1, "first", 3)
+	leader := a.nodes[a.record(0).Leader]
+	cluster.CreateTopic(t, "copied", []types.BrokerID{leader.NodeID()}, map[string]string{"min.insync.replicas": "1"})
+	leader.Produce(t, "copied", 0, "a")
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
+	awaitCopy(t, a, b, 1)
+	awaitEnd(t, b.any(), "copied", 0, 1)
+	b.failOver(t, 2)
+	b.any().Produce(t, "copied", 0, "b")
+	ofTopic, ofGroup := allowed("app", acl.Read, acl.Topic, backTopic), allowed("app", acl.Read, acl.Group, "app")
+	grant(t, leader, ofTopic, ofGroup)
+	awaitSync := func(user string) {
+		added := allowed(user, acl.Read, acl.Topic, "copied")
+		grant(t, b.any(), added)
+		harness.Eventually(t, "the ACLs are copied", func() bool { return leader.Image().ACLs().Has(added) })
+	}
+	for _, n := range a.nodes {
+		if n != leader {
+			n.Stop(t)
+		}
+	}
+	harness.Eventually(t, "the leader is alone in sync", func() bool { return len(a.record(0).ISR) == 1 })
+	must.NoError(t, leader.Mirrors().Create(t.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: b.addresses()}))
+	operate(t, leader).run("mirror", "failback", "m", "--yes")
+	awaitSync("before")
+	if acls := leader.Image().ACLs(); !acls.Has(ofTopic) || !acls.Has(ofGroup) {
+		t.Error("a grant is gone while the failback can be abandoned")
+	}
+	_, err := leader.Mirrors().Abandon(harness.Context(t), "m", []string{backTopic})
+	must.NoError(t, err)
+	awaitSync("after")
+	if !leader.Image().ACLs().Has(ofTopic) {
+		t.Error("the grant on the writable topic is gone")
+	}
+}
+
 // A standby's passwords have other salts than the source's, and it has users and grants of its own.
 func TestAStandbyKeepsItsRightsInARollback(t *testing.T) {
 	t.Parallel()
@@ -223,5 +272,19 @@ func alterMirror(t *testing.T, b *harness.Broker, a mirror.Alteration) {
 	t.Helper()
 	if _, err := b.Mirrors().Alter(harness.Context(t), "m", a); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestOnlyAStandbyWarnsOfAPasswordThatItCannotCompare(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t), startStandby(t)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	jaas := filepath.Join(t.TempDir(), "jaas.conf")
+	const users = `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_app="secret"; };`
+	must.NoError(t, os.WriteFile(jaas, []byte(users), 0o600))
+	for _, node := range []*harness.Broker{source, standby} {
+		if out := terminal(t, node)(0, "", "user", "import", jaas); strings.Contains(out, "cannot compare") != (node == standby) {
+			t.Errorf("the import says: %s", out)
+		}
 	}
 }

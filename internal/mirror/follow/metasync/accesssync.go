@@ -8,6 +8,8 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -63,7 +65,8 @@ func (syncer *Syncer) runAccessSync(s *accessSync) {
 			return
 		}
 		every := s.interval(link.Settings())
-		if _, met := link.Health.Last(host.SyncMetadata); every < 0 || !link.IsRunning() || !met || syncer.mayBeAbandoned() {
+		_, met := link.Health.Last(host.SyncMetadata)
+		if every < 0 || !link.IsRunning() || !met || syncer.failbackIn(link.Node.Image()).isUnbegun() {
 			wait = securityPatience
 			continue
 		}
@@ -91,25 +94,51 @@ func (syncer *Syncer) runAccessSync(s *accessSync) {
 	}
 }
 
-// mayBeAbandoned reports whether a failback has copied nothing yet. This cluster can then be the primary again, with
-// the rights that it had.
-func (syncer *Syncer) mayBeAbandoned() (may bool) {
-	if !syncer.link.Record().FailedBack {
-		return false
+// failback says what a failback has left of this cluster's time as the primary. It is empty if there was none.
+type failback struct {
+	// own has the selected topics that are writable here, or can be again.
+	own map[string]bool
+	// mayGoBack is set if a partition can still be abandoned, and hasCopied if one no longer can.
+	mayGoBack, hasCopied bool
+	// followsReturn is set if the topics in own are those that a return has left here.
+	followsReturn bool
+}
+
+func (syncer *Syncer) failbackIn(image *meta.Image) (f failback) {
+	e, exists := image.Mirror(syncer.link.Name)
+	if !exists || !e.Record.FailedBack {
+		return f
 	}
-	image, filter := syncer.link.Node.Image(), syncer.link.Filter()
+	f.own, f.followsReturn = map[string]bool{}, e.Record.Return != nil
+	filter := syncer.link.Filter()
 	for t := range image.TopicsByName() {
+		if !t.Record.IsProduction() || !filter.Topic(t.Record.Name) {
+			continue
+		}
 		for p := range image.PartitionsOf(t.ID) {
 			switch rec := p.Record; {
-			case rec == nil || !t.Record.IsProduction() || !filter.Topic(t.Record.Name):
-			case rec.Writable || core.MayGoBack(rec):
-				may = true
+			case rec == nil:
+			case rec.Writable:
+				f.own[t.Record.Name] = true
+			case core.MayGoBack(rec):
+				f.own[t.Record.Name], f.mayGoBack = true, true
 			case rec.IsMirror() && rec.Mirror.Name == syncer.link.Name && rec.Mirror.Copied:
-				return false
+				f.hasCopied = true
 			}
 		}
 	}
-	return may
+	return f
+}
+
+// isUnbegun reports whether nothing has been copied yet. This cluster can then be the primary again, with all its rights.
+func (f failback) isUnbegun() bool { return len(f.own) > 0 && !f.hasCopied }
+
+// keeps reports whether this cluster's applications may still need an ACL that the source lacks.
+func (f failback) keeps(b acl.Binding) bool {
+	if b.Resource == acl.Topic && b.Pattern == acl.Literal && b.Name != acl.Wildcard {
+		return f.own[b.Name] && (f.mayGoBack || !f.followsReturn)
+	}
+	return f.mayGoBack || f.isUnbegun()
 }
 
 // isLasting reports whether more rounds would copy no more, so that the failure is a finding and no reason to wait.

@@ -77,7 +77,8 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	if err != nil {
 		return d.text(), err
 	}
-	d.remove = slices.DeleteFunc(d.remove, func(b acl.Binding) bool { return keep[aclName(b)] })
+	back := syncer.failbackIn(image)
+	d.remove = slices.DeleteFunc(d.remove, func(b acl.Binding) bool { return keep[aclName(b)] || back.keeps(b) })
 	d.unenforced = d.copied > 0 && !syncer.link.Config.Security.Authorizes()
 	if len(d.add)+len(d.remove) > 0 {
 		if !syncer.writesSecurity(image) {

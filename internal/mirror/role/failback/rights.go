@@ -20,8 +20,15 @@ import (
 func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r status.PreviewRequest) error {
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(p.Mirror)
-	if !exists || !preview.IsOfFormerPrimary(p, r) {
+	if !exists || e.Record.Want == meta.WantPaused || !preview.IsOfFormerPrimary(p, r) { // the start rejects a paused mirror
 		return nil
+	}
+	err := svc.env.Update(ctx, p.Mirror, func(rec *meta.MirrorRecord) error {
+		rec.FailedBack = true // first, so that the syncs remove nothing while the failback can be abandoned
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if !preview.EndsPrimary(image, e.Record, r.Topics) {
 		taken := topicsOf(p)
@@ -29,7 +36,8 @@ func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r sta
 			return b.Resource == acl.Topic && b.Pattern == acl.Literal && slices.Contains(taken, b.Name)
 		})
 	}
-	isRepeated := e.Record.FailedBack && e.Record.Want != meta.WantStopped // the standby may have got its own since
+	// A standby may have got rights of its own since an earlier failback.
+	isRepeated := e.Record.FailedBack && e.Record.Want != meta.WantStopped && hasTakenAny(image, p.Mirror)
 	if err := svc.handOverAccess(ctx, e.Record, isRepeated, func(acl.Binding) bool { return true }); err != nil {
 		return err
 	}
@@ -72,6 +80,15 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 // hasFailedBack reports whether an earlier failback has taken a partition. One that it has only fenced can become writable again.
 func hasFailedBack(rec *meta.PartitionRecord) bool {
 	return rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting
+}
+
+func hasTakenAny(image *meta.Image, mirror string) bool {
+	for p := range image.Partitions() {
+		if hasFailedBack(p.Record) && p.Record.Mirror.Name == mirror {
+			return true
+		}
+	}
+	return false
 }
 
 // handOverAccess hands over what the mirror's filters and selects cover. onlyGrants leaves alone what lets nobody in.

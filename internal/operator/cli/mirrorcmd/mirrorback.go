@@ -261,7 +261,8 @@ type mirrorAbandonCmd struct{ onTopics }
 
 func (c *mirrorAbandonCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	warning := fmt.Sprintf("This cancels the failback of mirror %s: its topics are restored, stop mirroring "+
-		"and become writable here again. Group offsets that it has lowered are not restored.", c.Name)
+		"and become writable here again. Group offsets that it has lowered are not restored. "+
+		"If any partition has been copied, only the ACLs that name these topics are sure to stay.", c.Name)
 	return c.run(ctx, s, "abandon", warning)
 }
 
