@@ -29,6 +29,8 @@ type CommitLog struct {
 	// forgotten is replaced, and never modified.
 	forgotten map[types.TopicPartition]types.Millis
 	cells     int
+	// namedAt is when a commit first named each partition.
+	namedAt map[types.TopicPartition]types.Millis
 }
 
 // period is the time in which no decision of a coordinator was missed. since is Never until it has begun.
@@ -106,9 +108,24 @@ func (l *CommitLog) Apply(coordinator int32, m *transaction.Metadata, received t
 	p.newest = &mirror.Commit{
 		MinEpoch: epoch, Epoch: epoch, Bumps: m.Bumps, Absent: l.periods[coordinator].until, Known: received, Partitions: p.partitions,
 	}
-	l.cells += p.addCommit(p.newest)
+	added := p.addCommit(p.newest)
+	if added > 0 {
+		l.noteNamed(m.Partitions, received)
+	}
+	l.cells += added
 	if l.cells > maxCommitCells {
 		l.evict()
+	}
+}
+
+func (l *CommitLog) noteNamed(partitions []types.TopicPartition, at types.Millis) {
+	if l.namedAt == nil || len(l.namedAt) > maxCommitCells { // most of those topics no longer exist
+		l.namedAt = map[types.TopicPartition]types.Millis{}
+	}
+	for _, tp := range partitions {
+		if _, isNamed := l.namedAt[tp]; !isNamed {
+			l.namedAt[tp] = at
+		}
 	}
 }
 
@@ -231,12 +248,12 @@ func (l *CommitLog) Lookup(producers []types.ProducerID, coordinatorOf func(type
 	return out
 }
 
-// Outputs visits the partitions of the commits that each producer has decided since a time. For any time but 0, it
-// leaves out those of the first read, whose age is unknown.
+// Outputs visits the partitions of each producer's commits that no commit had named before a time. For any time but 0, it
+// leaves out the commits of the first read, whose age is unknown.
 func (l *CommitLog) Outputs(since types.Millis, visit func(types.ProducerID, types.TopicPartition)) {
 	for id, p := range l.producers {
 		for tp, list := range p.byPartition {
-			if last := list[len(list)-1]; since == 0 || last.Known >= since && last.Absent >= 0 {
+			if since == 0 || l.namedAt[tp] >= since && list[len(list)-1].Absent >= 0 {
 				visit(id, tp)
 			}
 		}

@@ -87,3 +87,24 @@ func TestSamplesStayDenseWhereAPartitionWentStale(t *testing.T) {
 		}
 	}
 }
+
+func TestAPartitionThatAListingHasMissedIsNotNew(t *testing.T) {
+	var l CommitLog
+	l.SetPartitions(1, true)
+	l.ReadToEnd(0, 1, 2)
+	hidden, created := estatePartition(0), estatePartition(1)
+	commit := func(id types.ProducerID, at types.Millis, partitions ...types.TopicPartition) {
+		l.Apply(0, &transaction.Metadata{ProducerID: id, State: transaction.PrepareCommit, Partitions: partitions}, at)
+	}
+	const listedAt = 100
+	commit(1, listedAt-1, hidden)
+	for at := range types.Millis(2 * commitsKept) {
+		commit(1, listedAt+at, hidden, created)
+		commit(2, listedAt+at, hidden)
+	}
+	visited := map[types.TopicPartition]bool{}
+	l.Outputs(listedAt, func(_ types.ProducerID, tp types.TopicPartition) { visited[tp] = true })
+	if visited[hidden] || !visited[created] {
+		t.Errorf("the new partitions are %v", visited)
+	}
+}

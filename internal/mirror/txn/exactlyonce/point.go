@@ -99,8 +99,9 @@ func (h *History) EachUse(visit func(types.ProducerID, types.TopicPartition)) {
 	}
 }
 
-// Undiscovered returns the facts of the partitions that transactions have written to since the mirror last listed the
+// Undiscovered returns the facts of the partitions that transactions have first written to since the mirror last listed the
 // source's topics, and that it has yet to find. A point must drop those transactions like any others that lack a part.
+// An older partition that the listing lacks is hidden from the mirror's user.
 func (h *History) Undiscovered() (list []core.TxnFacts) {
 	if h.source.Undiscovered == nil {
 		return nil

@@ -111,7 +111,7 @@ func (r *Reader) Commits(producers []types.ProducerID) mirror.Commits {
 	})
 }
 
-// Outputs visits the partitions of the commits that each producer has decided since a time. For the time 0, that
+// Outputs visits the partitions of each producer's commits that no commit had named before a time. For the time 0, that
 // includes the newest transaction of every id, which outlasts a restart.
 func (r *Reader) Outputs(since types.Millis, visit func(types.ProducerID, types.TopicPartition)) {
 	r.mu.Lock()
