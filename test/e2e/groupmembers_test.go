@@ -223,6 +223,12 @@ func TestALateCommitOfATruncatedOffsetGoesToThePoint(t *testing.T) {
 
 func TestAReaderOfARecordThatArrivesDuringThePromotionGoesBack(t *testing.T) {
 	t.Parallel()
+	t.Run("at once", func(t *testing.T) { readDuringThePromotion(t, false) })
+	t.Run("when an interrupted failover is repeated", func(t *testing.T) { readDuringThePromotion(t, true) })
+}
+
+func readDuringThePromotion(t *testing.T, isInterrupted bool) {
+	t.Parallel()
 	source, c := harness.StartBroker(t, fewOffsets), harness.StartCluster(t, 1, append(slices.Clone(quick), fewOffsets)...)
 	standby := c.Nodes[1]
 	source.CreateTopic(t, "in", 1, nil)
@@ -241,15 +247,31 @@ func TestAReaderOfARecordThatArrivesDuringThePromotionGoesBack(t *testing.T) {
 		return slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return bytes.Contains(op.Value, []byte(`"restored":true`)) })
 	})
 	done := make(chan error, 1)
-	go func() {
-		_, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", []string{"in", "out"}, "")
-		done <- err
-	}()
+	failOver := func(ctx context.Context) error {
+		_, err := standby.Mirrors().FailoverConsistent(ctx, "m", []string{"in", "out"}, "")
+		return err
+	}
+	ctx, interrupt := context.WithCancel(harness.Context(t))
+	defer interrupt()
+	go func() { done <- failOver(ctx) }()
 	harness.Eventually(t, "the failover has restored the offsets", func() bool { return held() > 0 })
 	source.Produce(t, "in", 0, "beyond the point")
 	own.awaitNext(t, 6)
+	if isInterrupted {
+		releaseOffsets := release
+		held, release = c.Stores[1].Keep(func(txn metastore.Txn) bool {
+			return slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return bytes.Contains(op.Value, []byte(`"endBefore":6`)) })
+		})
+		releaseOffsets()
+		harness.Eventually(t, "the promotion is being stored", func() bool { return held() > 0 })
+		interrupt()
+	}
 	release()
 	err, _ := harness.Receive(t, "the failover ends", done)
+	if isInterrupted {
+		harness.Eventually(t, "the repeated failover succeeds", func() bool { return failOver(harness.Context(t)) == nil })
+		err = nil
+	}
 	must.NoError(t, err)
 	harness.Eventually(t, "the member has joined again", func() bool { return own.isLost.Load() })
 	standby.Produce(t, "in", 0, "new")

@@ -223,6 +223,8 @@ func (n *fakeNode) setTopics(offsets bool) {
 		cut := &meta.ConsistentCut{ID: "c", StartID: "start", Offsets: map[string][]types.Offset{n.dataID.String(): n.point}}
 		rec := meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "start", Cut: cut}
 		kvs = append(kvs, meta.KV{Key: keys.Mirror("m"), Value: rec.Encode(), CreateRevision: 1, ModRevision: 1})
+		features := meta.FreshFeatures(meta.SupportedFeatures())
+		kvs = append(kvs, meta.KV{Key: keys.Features(), Value: features.Encode(), CreateRevision: 1, ModRevision: 1})
 	}
 	if !n.dataID.IsZero() {
 		add(n.dataID, "data", 2)

@@ -33,10 +33,14 @@ func (c *Coordinator) withoutTruncated(ctx context.Context, offsets []group.Comm
 			continue
 		}
 		end, err := c.o.PromotedEnd(ctx, tp)
-		if err != nil {
+		switch _, isPending := PendingCut(image, tp); {
+		case err == nil:
+			c.promotedEnds.Store(log, end)
+		case isPending && !c.awaitsPoint(tp): // the partition must not keep the group from committing its others
+			end = point
+		default:
 			return nil, errcode.CoordinatorLoadInProgress
 		}
-		c.promotedEnds.Store(log, end)
 		if end < o.Offset {
 			offsets = slices.Clone(offsets)
 			offsets[i].Offset, offsets[i].LeaderEpoch = point, types.NoLeaderEpoch

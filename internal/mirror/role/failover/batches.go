@@ -134,7 +134,7 @@ func (pr *Promoter) lowerAhead(ctx context.Context, waiting []frozen, began type
 	for _, p := range waiting {
 		cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: p.end, OwnEpoch: math.MaxInt32, OwnSince: p.frozenAt + LateSyncMs})
 	}
-	if err := pr.groups.AtFailover(ctx, cuts); err != nil {
+	if err := pr.adjustGroups(ctx, cuts); err != nil {
 		pr.link.NoteFault(host.SyncGroups, err)
 		return nil
 	}

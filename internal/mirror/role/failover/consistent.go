@@ -521,7 +521,9 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 // followCut moves the groups' offsets to the point of a consistent failover, at every coordinator.
 // No partition of todo may be promoted before it succeeds.
 func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
-	pr.evicted = map[types.TopicPartition]bool{}
+	for _, p := range todo {
+		pr.unevicted[p.tp] = true
+	}
 	image := pr.link.Node.Image()
 	e, ok := image.Mirror(pr.link.Name)
 	if !ok || e.Record.Cut == nil || e.Record.Cut.StartID != e.Record.StartID {
@@ -531,8 +533,8 @@ func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
 	for _, p := range todo {
 		if at, ok := coordinator.PendingCut(image, p.tp); ok {
 			view, _ := p.part.View()
-			pr.evicted[p.tp] = view.LogEnd > at
-			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at, EvictsReaders: pr.evicted[p.tp]})
+			pr.unevicted[p.tp] = view.LogEnd <= at
+			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at, EvictsReaders: view.LogEnd > at})
 		}
 	}
 	if len(cuts) == 0 {

@@ -38,8 +38,8 @@ type Promoter struct {
 
 	// told holds the epochs of the promotions that have an event. The promotion lock guards it.
 	told map[types.TopicPartition]types.LeaderEpoch
-	// evicted has the partitions whose readers the present promotion has made join again. The same lock guards it.
-	evicted map[types.TopicPartition]bool
+	// unevicted has the partitions whose readers must join again if their promotion truncates. The same lock guards it.
+	unevicted map[types.TopicPartition]bool
 	// settled is the last metadata revision at which afterPromotion succeeded for the whole mirror.
 	settled atomic.Int64
 	// usable is the last mirror generation for which this node got ready for applications.
@@ -49,7 +49,10 @@ type Promoter struct {
 // NewPromoter returns a promoter that halts copiers, adjusts the offsets of groups,
 // and takes consistent points from history.
 func (svc *Service) NewPromoter(link *host.Link, copiers *copier.Set, promotions *copier.Promotions, groups *groupsync.Syncer, history *exactlyonce.History) *Promoter {
-	return &Promoter{link: link, copiers: copiers, promotions: promotions, groups: groups, history: history, openTxns: svc.openTxns, demand: &svc.Demand, told: map[types.TopicPartition]types.LeaderEpoch{}}
+	return &Promoter{
+		link: link, copiers: copiers, promotions: promotions, groups: groups, history: history, openTxns: svc.openTxns,
+		demand: &svc.Demand, told: map[types.TopicPartition]types.LeaderEpoch{}, unevicted: map[types.TopicPartition]bool{},
+	}
 }
 
 // FinishFailover promotes what a failover before the last stop left.
@@ -434,15 +437,24 @@ func (pr *Promoter) servedEnds(ctx context.Context, image *meta.Image, topics []
 			continue
 		}
 		// A running source can have added the first record beyond the point after followCut.
-		made := &p.Record.Promotions[n-1]
-		end.EvictsReaders = made.EndBefore > 0 && made.At >= began && !pr.evicted[end.TopicPartition]
-		if end.EvictsReaders {
-			pr.evicted[end.TopicPartition] = true
-		}
+		end.EvictsReaders = p.Record.Promotions[n-1].EndBefore > 0 && pr.unevicted[end.TopicPartition]
 		ends = append(ends, end)
 	}
 	slices.SortFunc(ends, func(a, b coordinator.Cut) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
 	return ends
+}
+
+// adjustGroups takes the ends to the coordinators. After an error, the next call evicts the same readers.
+func (pr *Promoter) adjustGroups(ctx context.Context, ends []coordinator.Cut) error {
+	if err := pr.groups.AtFailover(ctx, ends); err != nil {
+		return err
+	}
+	for _, c := range ends {
+		if c.EvictsReaders {
+			delete(pr.unevicted, c.TopicPartition)
+		}
+	}
+	return nil
 }
 
 // afterPromotion brings the groups' offsets in line with the promoted logs, and records the events.
@@ -462,7 +474,7 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 	})
 	var err error
 	if len(due) > 0 {
-		err = pr.groups.AtFailover(ctx, due)
+		err = pr.adjustGroups(ctx, due)
 	}
 	if err == nil && len(topics) == 0 && len(faults) == 0 {
 		pr.settled.Store(int64(image.Revision()))
