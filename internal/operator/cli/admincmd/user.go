@@ -155,13 +155,8 @@ func (a *account) setPassword(ctx context.Context, s cmdenv.Streams, from *cmden
 			return err
 		}
 	}
-	fmt.Fprintln(s.Err, uncomparedNote)
 	return nil
 }
-
-// uncomparedNote follows a password that comes without the source's salt.
-const uncomparedNote = "note: a standby cannot compare a password with its source's, " +
-	"so one that the source has already replaced works here"
 
 // alter writes or removes what the user has for one mechanism.
 func (a *account) alter(ctx context.Context, m kadm.ScramMechanism, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {

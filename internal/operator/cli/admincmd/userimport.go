@@ -3,7 +3,9 @@ package admincmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/protocol/auth/userimport"
@@ -51,11 +53,18 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if kept > 0 {
 		fmt.Fprintf(s.Err, "warning: existing credentials kept: %d; their passwords may differ from the imported ones, and --replace overwrites them\n", kept)
 	}
-	if found.FromPasswords {
-		fmt.Fprintln(s.Err, uncomparedNote)
+	if found.FromPasswords && isStandby(ctx, client) {
+		fmt.Fprintln(s.Err, "note: a standby cannot compare a password with its source's, "+
+			"so one that the source has already replaced works here")
 	}
 	if c.DryRun {
 		fmt.Fprintln(s.Err, "dry run: nothing was changed")
 	}
 	return c.Print(s.Out, done, func() cmdenv.Table { return table })
+}
+
+// isStandby reports whether a mirror has not failed over, or the mirrors cannot be listed.
+func isStandby(ctx context.Context, client *console.Client) bool {
+	mirrors, err := client.Mirrors(ctx)
+	return err != nil || slices.ContainsFunc(mirrors, func(m status.Status) bool { return m.State != status.StateStopped })
 }
