@@ -99,7 +99,7 @@ func (r *run) confirmStandby() checkResult {
 	r.check(r.tidemark, r.standbyLedger(), "although check passes and the verdict is complete")
 	var printed checkResult
 	result := r.mirror(&printed, "check")
-	if slices.ContainsFunc(printed.Items, func(n note) bool { return n.Kind == "held" }) {
+	if slices.ContainsFunc(printed.Items, func(n note) bool { return n.Kind == "held" && n.Area != "groups" }) {
 		return r.confirmStandby() // another scenario has just removed its quotas or ACLs from the shared Kafka
 	}
 	r.must(result.err())

@@ -193,6 +193,7 @@ func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
 			return err
 		}
 		check(t, save())
+		p.replayHere(p.here.tails()[0])
 		for delayed := int32(1); ; delayed++ {
 			_, end := p.kafka.bounds("orders")
 			var requests atomic.Int32
@@ -218,8 +219,8 @@ func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
 			case err := <-done:
 				check(t, err)
 				p.endFaults()
-				if waiting := p.situation().Waiting; delayed == 1 || waiting != int64(delayed) {
-					t.Errorf("%d of %d records wait:\n%s", waiting, delayed, p.describeVault())
+				if waiting := p.situation().Waiting; delayed == 1 || waiting != int64(delayed-1) {
+					t.Errorf("%d of %d records wait:\n%s", waiting, delayed-1, p.describeVault())
 				}
 				return
 			case <-held:
