@@ -24,8 +24,7 @@ const oldClusterTimeout = 5 * time.Second
 // respond is taken to be lost, and a Tidemark source has fenced itself in its switchover.
 func findUnfenced(ctx context.Context, g *gatherer) error {
 	rec, f := g.rec, g.facts
-	hasFencedItself := rec.Switch != nil && rec.Switch.StartID == rec.StartID && rec.Switch.State == meta.SwitchOrdered
-	if f.IsSource() || f.Early || g.request.SkipFence || hasFencedItself {
+	if f.IsSource() || f.Early || g.request.SkipFence || hasFencedItself(rec) {
 		return nil
 	}
 	old, err := g.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)
@@ -44,6 +43,10 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 	return ctx.Err()
 }
 
+func hasFencedItself(rec *meta.MirrorRecord) bool {
+	return rec.Switch != nil && rec.Switch.StartID == rec.StartID && rec.Switch.State == meta.SwitchOrdered
+}
+
 func responds(ctx context.Context, old source.Writer) bool {
 	ctx, cancel := clock.WithTimeout(ctx, oldClusterTimeout)
 	defer cancel()
@@ -54,7 +57,7 @@ func responds(ctx context.Context, old source.Writer) bool {
 // SaveOldTail precedes a return to another cluster, after which nothing reads the old one any more. A failure becomes a loss in
 // the result, because the old cluster may be the reason for the move.
 func (svc *Service) SaveOldTail(ctx context.Context, rec *meta.MirrorRecord, ret *meta.Return) error {
-	if ret.ClusterID == rec.SourceClusterID || ret.AfterSwitchover && rec.SourceFence != nil {
+	if ret.ClusterID == rec.SourceClusterID || ret.AfterSwitchover && rec.SourceFence != nil || hasFencedItself(rec) {
 		return nil
 	}
 	old, err := svc.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)
