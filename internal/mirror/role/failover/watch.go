@@ -583,6 +583,9 @@ func (w *Watcher) noteTails(checked []*target, began types.Millis) {
 		if times.Quiet == 0 || t.isCounted && !isGrowing {
 			times.Quiet = began
 		}
+		if isGrowing { // it counts at once, however long it had been quiet
+			times.Quiet = t.made.At
+		}
 		next[t.id] = times
 	}
 	w.tails = next
