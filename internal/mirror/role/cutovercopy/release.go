@@ -71,8 +71,10 @@ func (r *releaser) release(ctx context.Context, m *Mirror, rec *meta.MirrorRecor
 	}
 	v := r.survey(ctx, m, held)
 	idle := where(held, func(c *meta.CutoverCopy) bool { return !isBusy(c) })
-	unfinished := replacement{Service: r.Service, copies: idle} // a return that has ended early can have left a fork
-	err := r.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) { return unfinished.detach(image, listing{}), nil })
+	err := r.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) { // a return that has ended early can have left a fork
+		stillIdle := copiesOf(image, rec.Name, func(c *meta.CutoverCopy) bool { return c.IsHeld() && !isBusy(c) })
+		return (&replacement{Service: r.Service, copies: stillIdle}).detach(image, listing{}), nil
+	})
 	if err != nil {
 		return err
 	}
