@@ -32,7 +32,7 @@ type OpenWrites struct {
 	sent map[*call]*openWrite
 	// lost has the writes whose response will not come, or has not told their outcome.
 	lost map[*openWrite]bool
-	// everLost counts the admin requests that have been among them, by cluster.
+	// everLost counts, by cluster, the admin requests whose connection has ended or that have timed out at Kafka.
 	everLost map[string]int
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -140,6 +140,7 @@ func (t tracking) failed(calls []*call, why error) {
 	for _, kind := range []writeKind{recordWrite, adminWrite} {
 		if slices.ContainsFunc(calls, func(k *call) bool { return k.kind == kind }) {
 			t.lose(kind, isClosedByPeer(why))
+			t.countUnanswered(kind)
 		}
 	}
 	if t.all == nil {
@@ -163,7 +164,18 @@ func isClosedByPeer(err error) bool {
 func (t tracking) checkOutcome(kind writeKind, resp kmsg.Response) {
 	if kind == adminWrite && hasCode(reflect.ValueOf(resp), errcode.RequestTimedOut) {
 		t.lose(kind, true)
+		t.countUnanswered(kind)
 	}
+}
+
+func (t tracking) countUnanswered(kind writeKind) {
+	if t.all == nil || kind != adminWrite {
+		return
+	}
+	t.all.mu.Lock()
+	defer t.all.mu.Unlock()
+	t.all.initLocked()
+	t.all.everLost[t.cluster]++
 }
 
 // lose keeps a write open for landingTime. If it has arrived or never will, a flush ends it earlier.
@@ -179,9 +191,6 @@ func (t tracking) lose(kind writeKind, hasArrived bool) {
 	}
 	w := &openWrite{route: t.route, kind: kind, isOrphan: true}
 	o.lost[w] = true
-	if kind == adminWrite {
-		o.everLost[t.cluster]++
-	}
 	o.work.Go(func() {
 		ctx, cancel := context.WithTimeout(o.ctx, landingTime)
 		defer cancel()
