@@ -105,7 +105,7 @@ func TestOutputStaysOwedAfterAPlainFailover(t *testing.T) {
 		p.kafka.produce("orders", "b")
 		p.kafka.bill()
 		p.awaitMirrored("orders")
-		_, err = p.here.Mirrors().FailoverOf(t.Context(), mirror, status.FailoverOrder{NoConsistent: true})
+		_, err = p.here.Mirrors().FailoverOf(t.Context(), mirror, status.FailoverOrder{NoConsistent: true, GroupsAhead: status.GroupsSkip})
 		check(t, err)
 		p.wantInvoicesWithheld()
 		p.kafka.wantOffset("readers", "orders", 2)
