@@ -136,7 +136,7 @@ func benchGuestScale(b *testing.B, total int) {
 	g.create(partitions, topics...)
 	g.writeUnkeyed(g.kafka, 10, partitions, topics...)
 	g.mirror("create", "--source", g.kafka)
-	g.awaitStandby(g.kafka, topics...)
+	g.mirror("wait")
 	g.mirror("failover", "--yes")
 	g.writeUnkeyed(g.kafka, 1, 1, topics...)
 	g.writeUnkeyed(g.here, 10, partitions, topics...)
@@ -144,7 +144,7 @@ func benchGuestScale(b *testing.B, total int) {
 	g.timeCommand(b, "--api", "http://"+g.nodes[0].http)
 	g.requireEqualFiles(topics...)
 
-	g.awaitStandby(g.kafka, topics...)
+	g.mirror("wait") // the kept logs have their ends before the mirror has compared them
 	g.mirror("failover", "--yes")
 	g.writeUnkeyed(g.here, 10, partitions, topics...)
 	copying := g.startGuest("--copy-only")
