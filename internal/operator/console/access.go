@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -52,12 +53,8 @@ func (a Access) secure(ctx context.Context, ln net.Listener, log *slog.Logger) (
 	if a.CertFile == "" {
 		return ln, nil
 	}
-	key := a.KeyFile
-	if key == "" {
-		key = a.CertFile
-	}
 	base := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
-	cfg, err := tidenet.ReloadTLS(ctx, base, a.CertFile, key, certificateReload, log)
+	cfg, err := tidenet.ReloadTLS(ctx, base, a.CertFile, cmp.Or(a.KeyFile, a.CertFile), certificateReload, log)
 	if err != nil {
 		return nil, fmt.Errorf("http.ssl.keystore.location: %w", err)
 	}

@@ -43,9 +43,9 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		code = http.StatusBadGateway
 	case errors.Is(err, errNotFound), errors.Is(err, browse.ErrNotFound), errors.Is(err, status.ErrUnknownMirror), errors.Is(err, status.ErrNone), errors.Is(err, status.ErrUnknownDrill):
 		code = http.StatusNotFound
-	case errors.Is(err, status.ErrExists), errors.Is(err, status.ErrState), errors.Is(err, status.ErrPlan), errors.Is(err, status.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable):
-		code = http.StatusConflict
-	case errors.Is(err, convert.ErrRejected):
+	case errors.Is(err, status.ErrExists), errors.Is(err, status.ErrState), errors.Is(err, status.ErrPlan),
+		errors.Is(err, status.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable),
+		errors.Is(err, convert.ErrRejected):
 		code = http.StatusConflict
 	}
 	if code == http.StatusInternalServerError {
@@ -70,6 +70,31 @@ func writeJSON(w http.ResponseWriter, status int, value any) {
 func answer(w http.ResponseWriter, value any) error {
 	writeJSON(w, http.StatusOK, value)
 	return nil
+}
+
+// handler writes a success itself, and returns a failure.
+type handler func(http.ResponseWriter, *http.Request) error
+
+// responding writes the result of f as JSON, unless f fails.
+func responding(f func(*http.Request) (any, error)) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		value, err := f(r)
+		if err != nil {
+			return err
+		}
+		return answer(w, value)
+	}
+}
+
+// withBody is responding for a request with a JSON body.
+func withBody[In any](f func(*http.Request, In) (any, error)) handler {
+	return responding(func(r *http.Request) (any, error) {
+		var in In
+		if err := readJSON(r, &in); err != nil {
+			return nil, err
+		}
+		return f(r, in)
+	})
 }
 
 // readJSON decodes a request body strictly; an empty body leaves into as it is.

@@ -16,25 +16,20 @@ type ArchiveCheck struct {
 	Items []verdict.Note `json:"items"`
 }
 
-func (s *Server) archiveCheck(w http.ResponseWriter, r *http.Request) error {
-	return answer(w, ArchiveCheck{Items: append([]verdict.Note{}, s.node.Mirrors().Restores().ArchiveNotes(r.Context())...)})
+func (s *Server) archiveCheck(r *http.Request) (any, error) {
+	return ArchiveCheck{Items: append([]verdict.Note{}, s.node.Mirrors().Restores().ArchiveNotes(r.Context())...)}, nil
 }
 
-func (s *Server) archiveRebuild(w http.ResponseWriter, r *http.Request) error {
-	var req status.RebuildRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) archiveRebuild(r *http.Request, req status.RebuildRequest) (any, error) {
 	done, err := s.node.Mirrors().Rebuild(r.Context(), req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	done.Findings = briefing.Rebuild(done)
-	return answer(w, done)
+	return done, nil
 }
 
 // Rebuild previews, continues or finishes a rebuild from an archive.
-func (c *Client) Rebuild(ctx context.Context, r status.RebuildRequest) (done status.Rebuild, err error) {
-	err = c.call(ctx, http.MethodPost, rebuildPath, r, &done)
-	return done, err
+func (c *Client) Rebuild(ctx context.Context, r status.RebuildRequest) (status.Rebuild, error) {
+	return receive[status.Rebuild](ctx, c, http.MethodPost, rebuildPath, r)
 }

@@ -13,20 +13,16 @@ import (
 	"tidemark/internal/mirror/tokafka"
 )
 
-func (s *Server) mirrorClients(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorClients(r *http.Request) (any, error) {
 	window := arrivals.DefaultWindow
 	if text := r.URL.Query().Get("windowMs"); text != "" {
 		ms, err := strconv.ParseInt(text, 10, 40)
 		if err != nil {
-			return fmt.Errorf("%w: windowMs must be a number of milliseconds, not %q", mirrorconfig.ErrSpec, text)
+			return nil, fmt.Errorf("%w: windowMs must be a number of milliseconds, not %q", mirrorconfig.ErrSpec, text)
 		}
 		window = time.Duration(ms) * time.Millisecond
 	}
-	report, err := s.node.Mirrors().Arrivals().Report(r.Context(), r.PathValue("name"), window)
-	if err != nil {
-		return err
-	}
-	return answer(w, report)
+	return s.node.Mirrors().Arrivals().Report(r.Context(), r.PathValue("name"), window)
 }
 
 func fence(svc *tokafka.Service, ctx context.Context, name string, r status.FenceRequest) (Done, error) {
@@ -35,13 +31,11 @@ func fence(svc *tokafka.Service, ctx context.Context, name string, r status.Fenc
 }
 
 // Arrivals reports which of the source's clients have moved here.
-func (c *Client) Arrivals(ctx context.Context, name string, window time.Duration) (a status.Arrivals, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, fmt.Sprint("/clients?windowMs=", window.Milliseconds())), nil, &a)
-	return a, err
+func (c *Client) Arrivals(ctx context.Context, name string, window time.Duration) (status.Arrivals, error) {
+	return receive[status.Arrivals](ctx, c, http.MethodGet, mirrorPath(name, fmt.Sprint("/clients?windowMs=", window.Milliseconds())), nil)
 }
 
 // Fence denies writes to the promoted topics at Kafka.
-func (c *Client) Fence(ctx context.Context, name string, r status.FenceRequest) (d Done, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/fence"), r, &d)
-	return d, err
+func (c *Client) Fence(ctx context.Context, name string, r status.FenceRequest) (Done, error) {
+	return receive[Done](ctx, c, http.MethodPost, mirrorPath(name, "/fence"), r)
 }

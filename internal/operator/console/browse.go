@@ -32,13 +32,13 @@ type Items[T any] struct {
 
 func (s *Server) browseRoutes() []route {
 	return []route{
-		{"GET", "/api/v1/session", s.session},
-		{"GET", "/api/v1/topics", s.topicList},
-		{"GET", "/api/v1/topics/{topic}", s.topicDetail},
-		{"GET", "/api/v1/offsets", s.offsetList},
-		{"GET", "/api/v1/groups", s.groupList},
-		{"GET", "/api/v1/mirrors/{name}/summary", s.mirrorSummary},
-		{"GET", "/api/v1/mirrors/{name}/trend", s.mirrorTrend},
+		{"GET", "/api/v1/session", responding(s.session)},
+		{"GET", "/api/v1/topics", responding(s.topicList)},
+		{"GET", "/api/v1/topics/{topic}", responding(s.topicDetail)},
+		{"GET", "/api/v1/offsets", responding(s.offsetList)},
+		{"GET", "/api/v1/groups", responding(s.groupList)},
+		{"GET", "/api/v1/mirrors/{name}/summary", responding(s.mirrorSummary)},
+		{"GET", "/api/v1/mirrors/{name}/trend", responding(s.mirrorTrend)},
 		{"GET", "/api/v1/mirrors/{name}/history", s.partitionHistory},
 		{"GET", "/api/v1/pprof/{profile}", s.profile},
 		{"POST", "/api/v1/vault/{id}/replay", s.vaultReplay},
@@ -49,7 +49,7 @@ func tokenOf(r *http.Request) string {
 	return strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 }
 
-func (s *Server) session(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) session(r *http.Request) (any, error) {
 	who, _ := r.Context().Value(callerKey{}).(caller)
 	out := Session{ClusterID: s.node.ClusterID(), NodeID: s.node.NodeID(), Nodes: []types.BrokerID{}, Mirrors: []string{},
 		ReadOnly: who.readOnly}
@@ -68,48 +68,41 @@ func (s *Server) session(w http.ResponseWriter, r *http.Request) error {
 	for m := range image.Mirrors() {
 		out.Mirrors = append(out.Mirrors, m.ID)
 	}
-	return answer(w, out)
+	return out, nil
 }
 
-func (s *Server) topicList(w http.ResponseWriter, _ *http.Request) error {
-	return answer(w, Items[browse.Topic]{browse.Topics(s.node.Image())})
+func (s *Server) topicList(_ *http.Request) (any, error) {
+	return Items[browse.Topic]{browse.Topics(s.node.Image())}, nil
 }
 
-func (s *Server) topicDetail(w http.ResponseWriter, r *http.Request) error {
-	detail, err := browse.DescribeTopic(r.Context(), s.node, r.PathValue("topic"))
-	if err != nil {
-		return err
-	}
-	return answer(w, detail)
+func (s *Server) topicDetail(r *http.Request) (any, error) {
+	return browse.DescribeTopic(r.Context(), s.node, r.PathValue("topic"))
 }
 
-func (s *Server) offsetList(w http.ResponseWriter, r *http.Request) error {
-	return answer(w, Items[browse.LogOffsets]{browse.Offsets(s.node, r.URL.Query().Get("topic"))})
+func (s *Server) offsetList(r *http.Request) (any, error) {
+	return Items[browse.LogOffsets]{browse.Offsets(s.node, r.URL.Query().Get("topic"))}, nil
 }
 
-func (s *Server) groupList(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) groupList(r *http.Request) (any, error) {
 	groups, err := browse.Groups(r.Context(), s.node)
-	if err != nil {
-		return err
-	}
-	return answer(w, Items[browse.Group]{groups})
+	return Items[browse.Group]{groups}, err
 }
 
-func (s *Server) mirrorSummary(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorSummary(r *http.Request) (any, error) {
 	st, err := s.node.Mirrors().StatusEverywhere(r.Context(), r.PathValue("name"))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	st.Findings = briefing.FailoverPlan(st)
-	return answer(w, browse.Summarize(st))
+	return browse.Summarize(st), nil
 }
 
-func (s *Server) mirrorTrend(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorTrend(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	if _, ok := s.node.Image().Mirror(name); !ok {
-		return fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
-	return answer(w, Items[browse.Sample]{s.trends.Of(name)})
+	return Items[browse.Sample]{s.trends.Of(name)}, nil
 }
 
 func (s *Server) partitionHistory(w http.ResponseWriter, r *http.Request) error {

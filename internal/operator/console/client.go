@@ -104,61 +104,55 @@ func (c *Client) call(ctx context.Context, method, path string, body, out any) e
 	return nil
 }
 
+// receive is call for a response of type Out.
+func receive[Out any](ctx context.Context, c *Client, method, path string, body any) (out Out, err error) {
+	err = c.call(ctx, method, path, body, &out)
+	return out, err
+}
+
 func mirrorPath(name, suffix string) string {
 	return "/api/v1/mirrors/" + url.PathEscape(name) + suffix
 }
 
 // Create makes a mirror.
-func (c *Client) Create(ctx context.Context, spec mirrorconfig.Spec) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodPost, "/api/v1/mirrors", spec, &st)
-	return st, err
+func (c *Client) Create(ctx context.Context, spec mirrorconfig.Spec) (status.Status, error) {
+	return receive[status.Status](ctx, c, http.MethodPost, "/api/v1/mirrors", spec)
 }
 
 // Verb runs start, pause or resume.
-func (c *Client) Verb(ctx context.Context, name, verb string) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/"+verb), nil, &st)
-	return st, err
-}
-
-// Failover promotes the topics' partitions, or all, of the present start.
-func (c *Client) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
-	return c.FailoverOf(ctx, name, FailoverRequest{Topics: topics})
+func (c *Client) Verb(ctx context.Context, name, verb string) (status.Status, error) {
+	return receive[status.Status](ctx, c, http.MethodPost, mirrorPath(name, "/"+verb), nil)
 }
 
 // FailoverOf carries out a failover.
-func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (st status.Status, err error) {
+func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (status.Status, error) {
 	query := url.Values{}
 	if r.Abridged {
 		query.Set("partitions", "abridged")
 	}
 	ctx = onUsable(ctx, query, r.Usable)
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failover?"+query.Encode()), r, &st)
-	return st, err
+	return receive[status.Status](ctx, c, http.MethodPost, mirrorPath(name, "/failover?"+query.Encode()), r)
 }
 
 // StartID returns a mirror's current generation, without waiting for the partitions' leaders.
 func (c *Client) StartID(ctx context.Context, name string) (string, error) {
-	var st status.Status
-	err := c.call(ctx, http.MethodGet, mirrorPath(name, "?only=startId"), nil, &st)
+	st, err := receive[status.Status](ctx, c, http.MethodGet, mirrorPath(name, "?only=startId"), nil)
 	return st.StartID, err
 }
 
 // Status gives a mirror's state.
-func (c *Client) Status(ctx context.Context, name string) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, ""), nil, &st)
-	return st, err
+func (c *Client) Status(ctx context.Context, name string) (status.Status, error) {
+	return receive[status.Status](ctx, c, http.MethodGet, mirrorPath(name, ""), nil)
 }
 
 // Describe gives a mirror's state, spec and health.
-func (c *Client) Describe(ctx context.Context, name string) (d status.Description, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/describe"), nil, &d)
-	return d, err
+func (c *Client) Describe(ctx context.Context, name string) (status.Description, error) {
+	return receive[status.Description](ctx, c, http.MethodGet, mirrorPath(name, "/describe"), nil)
 }
 
 // Mirrors lists the mirrors.
 func (c *Client) Mirrors(ctx context.Context) ([]status.Status, error) {
-	var l MirrorList
-	err := c.call(ctx, http.MethodGet, "/api/v1/mirrors", nil, &l)
+	l, err := receive[MirrorList](ctx, c, http.MethodGet, "/api/v1/mirrors", nil)
 	return l.Mirrors, err
 }
 
@@ -190,9 +184,8 @@ func (c *Client) Verify(ctx context.Context, name string, progress func(status.V
 }
 
 // Meta gives the metadata below a key prefix as JSON.
-func (c *Client) Meta(ctx context.Context, prefix string) (m json.RawMessage, err error) {
-	err = c.call(ctx, http.MethodGet, "/api/v1/meta?prefix="+url.QueryEscape(prefix), nil, &m)
-	return m, err
+func (c *Client) Meta(ctx context.Context, prefix string) (json.RawMessage, error) {
+	return receive[json.RawMessage](ctx, c, http.MethodGet, "/api/v1/meta?prefix="+url.QueryEscape(prefix), nil)
 }
 
 // MetaText writes the metadata below a key prefix as a table.
@@ -236,9 +229,8 @@ func (c *Client) VaultPurge(ctx context.Context, id string, force bool) error {
 }
 
 // Vault lists what cuts removed.
-func (c *Client) Vault(ctx context.Context) (l VaultList, err error) {
-	err = c.call(ctx, http.MethodGet, "/api/v1/vault", nil, &l)
-	return l, err
+func (c *Client) Vault(ctx context.Context) (VaultList, error) {
+	return receive[VaultList](ctx, c, http.MethodGet, "/api/v1/vault", nil)
 }
 
 // EventFilter chooses events; the zero value takes all.
@@ -249,7 +241,7 @@ type EventFilter struct {
 }
 
 // Events lists what happened to mirrored partitions, and every cut.
-func (c *Client) Events(ctx context.Context, f EventFilter) (e Events, err error) {
+func (c *Client) Events(ctx context.Context, f EventFilter) (Events, error) {
 	q := url.Values{"kind": f.Kinds}
 	if f.Since > 0 {
 		q.Set("since", strconv.FormatInt(int64(f.Since), 10))
@@ -257,6 +249,5 @@ func (c *Client) Events(ctx context.Context, f EventFilter) (e Events, err error
 	if f.Mirror != "" {
 		q.Set("mirror", f.Mirror)
 	}
-	err = c.call(ctx, http.MethodGet, "/api/v1/events?"+q.Encode(), nil, &e)
-	return e, err
+	return receive[Events](ctx, c, http.MethodGet, "/api/v1/events?"+q.Encode(), nil)
 }

@@ -24,11 +24,11 @@ type ClientProperties struct {
 
 // clientProperties reads pasted properties as the CLI reads a file. Config providers are not
 // resolved, because they would read this node's files and environment.
-func (s *Server) clientProperties(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) clientProperties(r *http.Request) (any, error) {
 	const name = "client properties"
 	var in PropertiesText
 	if err := readJSON(r, &in); err != nil {
-		return err
+		return nil, err
 	}
 	props, err := properties.Parse(name, in.Text)
 	file := source.NewClientFile(name, props, properties.Providers{})
@@ -36,7 +36,7 @@ func (s *Server) clientProperties(w http.ResponseWriter, r *http.Request) error 
 		err = errors.New("none of the client properties has an effect; for a listener without security, set security.protocol=PLAINTEXT")
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errInput, err)
+		return nil, fmt.Errorf("%w: %w", errInput, err)
 	}
-	return answer(w, ClientProperties{Properties: file.Props, Warnings: file.Warnings})
+	return ClientProperties{Properties: file.Props, Warnings: file.Warnings}, nil
 }

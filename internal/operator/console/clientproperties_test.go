@@ -12,7 +12,7 @@ func TestClientProperties(t *testing.T) {
 	parse := func(text string) (int, string) {
 		w, s := httptest.NewRecorder(), &Server{}
 		r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{"text":`+strconv.Quote(text)+`}`))
-		if err := s.clientProperties(w, r); err != nil {
+		if err := responding(s.clientProperties)(w, r); err != nil {
 			s.refuse(w, r, err)
 		}
 		return w.Code, w.Body.String()

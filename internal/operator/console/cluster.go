@@ -74,7 +74,7 @@ type Cluster struct {
 	NotReady string `json:"notReady,omitempty"`
 }
 
-func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) cluster(r *http.Request) (any, error) {
 	image := s.node.Image()
 	c := Cluster{ClusterID: s.node.ClusterID(), NodeID: s.node.NodeID(), Controller: types.NoBroker, Brokers: []*meta.BrokerRecord{}, Nodes: []*meta.NodeRecord{}}
 	if office, ok := image.Controller(); ok {
@@ -100,34 +100,23 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 		c.NotReady = why.Error()
 	}
 	if err != nil && c.NotReady != "" {
-		return fmt.Errorf("node %d is not ready (%s), and %w", c.NodeID, c.NotReady, err)
+		return nil, fmt.Errorf("node %d is not ready (%s), and %w", c.NodeID, c.NotReady, err)
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	c.Members = members
-	return answer(w, c)
+	return c, nil
 }
 
-func (s *Server) clusterJoin(w http.ResponseWriter, r *http.Request) error {
-	var req member.JoinRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
-	a, err := s.node.Membership().Admit(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return answer(w, a)
+func (s *Server) clusterJoin(r *http.Request, req member.JoinRequest) (any, error) {
+	return s.node.Membership().Admit(r.Context(), req)
 }
 
-func (s *Server) memberRemove(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) memberRemove(r *http.Request) (any, error) {
 	if id := r.PathValue("id"); !isHex(id) {
-		return fmt.Errorf("%w: member %q: want the hexadecimal id that tidemark cluster status shows", errInput, id)
+		return nil, fmt.Errorf("%w: member %q: want the hexadecimal id that tidemark cluster status shows", errInput, id)
 	}
-	if err := s.node.Membership().RemoveMember(r.Context(), r.PathValue("id")); err != nil {
-		return err
-	}
-	return answer(w, struct{}{})
+	return struct{}{}, s.node.Membership().RemoveMember(r.Context(), r.PathValue("id"))
 }
 
 // isHex reports whether a text can be a member's id.
@@ -147,14 +136,14 @@ type Decommissioned struct {
 	Unexamined string `json:"unexamined,omitempty"`
 }
 
-func (s *Server) decommission(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) decommission(r *http.Request) (any, error) {
 	id, err := nodeID(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	left, err := s.node.Membership().Decommission(r.Context(), id, r.URL.Query().Get("dryRun") == "true")
+	left, err := s.node.Membership().Decommission(r.Context(), id, isDryRun(r))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	out := Decommissioned{Left: left}
 	if left == 0 {
@@ -164,13 +153,12 @@ func (s *Server) decommission(w http.ResponseWriter, r *http.Request) error {
 			out.Unexamined = err.Error()
 		}
 	}
-	return answer(w, out)
+	return out, nil
 }
 
 // Cluster tells of the brokers and the metadata quorum.
-func (c *Client) Cluster(ctx context.Context) (out Cluster, err error) {
-	err = c.call(ctx, http.MethodGet, "/api/v1/cluster", nil, &out)
-	return out, err
+func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
+	return receive[Cluster](ctx, c, http.MethodGet, "/api/v1/cluster", nil)
 }
 
 // RemoveMember takes a member out of the metadata quorum.
@@ -180,7 +168,6 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 
 // Decommission has a broker emptied and tells how many partitions it still holds; with
 // dryRun it only says whether that can be done.
-func (c *Client) Decommission(ctx context.Context, id int32, dryRun bool) (out Decommissioned, err error) {
-	err = c.call(ctx, http.MethodPost, fmt.Sprintf("/api/v1/cluster/nodes/%d/decommission?dryRun=%t", id, dryRun), nil, &out)
-	return out, err
+func (c *Client) Decommission(ctx context.Context, id int32, dryRun bool) (Decommissioned, error) {
+	return receive[Decommissioned](ctx, c, http.MethodPost, fmt.Sprintf("/api/v1/cluster/nodes/%d/decommission?dryRun=%t", id, dryRun), nil)
 }

@@ -51,70 +51,51 @@ func (s *Server) clusterBackup(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) nodeReplace(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) nodeReplace(r *http.Request) (any, error) {
 	id, err := nodeID(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	out, err := s.node.Membership().ReplaceNode(r.Context(), id, r.URL.Query().Get("dryRun") == "true")
-	if err != nil {
-		return conflict(err)
-	}
-	return answer(w, out)
+	return out, conflict(err)
 }
 
-func (s *Server) nodeForget(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) nodeForget(r *http.Request) (any, error) {
 	id, err := nodeID(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.node.Membership().Forget(r.Context(), id); err != nil {
-		return conflict(err)
-	}
-	return answer(w, struct{}{})
+	return struct{}{}, conflict(s.node.Membership().Forget(r.Context(), id))
 }
 
 // clusterAddition says how a node may come in: ?node=N, or the lowest free id.
-func (s *Server) clusterAddition(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) clusterAddition(r *http.Request) (any, error) {
 	id := types.NoBroker
 	if text := r.URL.Query().Get("node"); text != "" {
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || n < 0 {
-			return fmt.Errorf("%w: node %q: want a node id", errInput, text)
+			return nil, fmt.Errorf("%w: node %q: want a node id", errInput, text)
 		}
 		id = types.BrokerID(n)
 	}
 	out, err := s.node.Membership().MayAdd(r.Context(), id)
-	if err != nil {
-		return conflict(err)
-	}
-	return answer(w, out)
+	return out, conflict(err)
 }
 
-func (s *Server) clusterFeatures(w http.ResponseWriter, r *http.Request) error {
-	var req FeaturesRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) clusterFeatures(r *http.Request, req FeaturesRequest) (any, error) {
 	if len(req.Levels) == 0 {
-		return fmt.Errorf("%w: no feature specified", errInput)
+		return nil, fmt.Errorf("%w: no feature specified", errInput)
 	}
 	var changes []control.FeatureChange
 	for name, level := range req.Levels {
 		changes = append(changes, control.FeatureChange{Name: name, Level: level, Down: req.Down, Unsafe: req.Unsafe})
 	}
-	if err := s.node.Membership().UpdateFeatures(r.Context(), changes, req.DryRun); err != nil {
-		return conflict(err)
-	}
-	return answer(w, struct{}{})
+	return struct{}{}, conflict(s.node.Membership().UpdateFeatures(r.Context(), changes, req.DryRun))
 }
 
-func (s *Server) clusterRecover(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) clusterRecover(r *http.Request) (any, error) {
 	n, err := s.node.Membership().AcceptLoss(r.Context())
-	if err != nil {
-		return err
-	}
-	return answer(w, Accepted{Partitions: n})
+	return Accepted{Partitions: n}, err
 }
 
 // conflict marks a refusal of the cluster's, which is no failure of the node.
@@ -146,9 +127,8 @@ func (c *Client) Backup(ctx context.Context, w io.Writer) (*backup.Backup, error
 }
 
 // ReplaceNode lets a new machine take the id of a node that is lost; with dryRun it only says what that means.
-func (c *Client) ReplaceNode(ctx context.Context, id int32, dryRun bool) (out member.Replaced, err error) {
-	err = c.call(ctx, http.MethodPost, fmt.Sprintf("/api/v1/cluster/nodes/%d/replace?dryRun=%t", id, dryRun), nil, &out)
-	return out, err
+func (c *Client) ReplaceNode(ctx context.Context, id int32, dryRun bool) (member.Replaced, error) {
+	return receive[member.Replaced](ctx, c, http.MethodPost, fmt.Sprintf("/api/v1/cluster/nodes/%d/replace?dryRun=%t", id, dryRun), nil)
 }
 
 // Forget ends what the cluster remembers of a node that is gone.
@@ -157,13 +137,12 @@ func (c *Client) Forget(ctx context.Context, id int32) error {
 }
 
 // Addition says how a node may come in; a negative id asks for a free one.
-func (c *Client) Addition(ctx context.Context, id int32) (out member.Addition, err error) {
+func (c *Client) Addition(ctx context.Context, id int32) (member.Addition, error) {
 	path := "/api/v1/cluster/addition"
 	if id >= 0 {
 		path += fmt.Sprintf("?node=%d", id)
 	}
-	err = c.call(ctx, http.MethodGet, path, nil, &out)
-	return out, err
+	return receive[member.Addition](ctx, c, http.MethodGet, path, nil)
 }
 
 // UpdateFeatures finalizes feature levels.
@@ -172,7 +151,6 @@ func (c *Client) UpdateFeatures(ctx context.Context, r FeaturesRequest) error {
 }
 
 // Recover allows elections after a restore without the replicas that are missing.
-func (c *Client) Recover(ctx context.Context) (out Accepted, err error) {
-	err = c.call(ctx, http.MethodPost, "/api/v1/cluster/recover", nil, &out)
-	return out, err
+func (c *Client) Recover(ctx context.Context) (Accepted, error) {
+	return receive[Accepted](ctx, c, http.MethodPost, "/api/v1/cluster/recover", nil)
 }

@@ -410,7 +410,7 @@ func TestClientSpeaksTheAPI(t *testing.T) {
 	if _, err := c.Verb(ctx, "m", "resume"); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.Failover(ctx, "m", []string{"a"}); err != nil {
+	if _, err := c.FailoverOf(ctx, "m", FailoverRequest{Topics: []string{"a"}}); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.FailoverOf(ctx, "m", FailoverRequest{Topics: []string{"b"}, StartID: "s7"}); err != nil {

@@ -36,8 +36,8 @@ func ServeConversion(ln net.Listener, conversion *convert.Node, access Access, l
 
 func (s *Server) conversionRoutes() []route {
 	return []route{
-		{"GET", conversionPath, s.conversionStatus},
-		{"POST", conversionPath + "/{step}", s.conversionStep},
+		{"GET", conversionPath, responding(s.conversionStatus)},
+		{"POST", conversionPath + "/{step}", responding(s.conversionStep)},
 	}
 }
 
@@ -94,26 +94,22 @@ func (s *Server) unlessConverting(next http.Handler) http.Handler {
 
 var errNotConvertible = fmt.Errorf("%w: only a node of tidemark serve or standby can be converted", errRefused)
 
-func (s *Server) conversionStatus(w http.ResponseWriter, _ *http.Request) error {
+func (s *Server) conversionStatus(_ *http.Request) (any, error) {
 	if s.conversion() == nil {
-		return errNotConvertible
+		return nil, errNotConvertible
 	}
-	return answer(w, s.conversion().Status())
+	return s.conversion().Status(), nil
 }
 
-func (s *Server) conversionStep(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) conversionStep(r *http.Request) (any, error) {
 	if s.conversion() == nil {
-		return errNotConvertible
+		return nil, errNotConvertible
 	}
 	var req convert.Request
 	if err := readJSON(r, &req); err != nil {
-		return err
+		return nil, err
 	}
-	report, err := s.conversion().Do(r.Context(), convert.Step(r.PathValue("step")), req)
-	if err != nil {
-		return err
-	}
-	return answer(w, report)
+	return s.conversion().Do(r.Context(), convert.Step(r.PathValue("step")), req)
 }
 
 // Conversion implements convert.Peer.
@@ -126,8 +122,6 @@ func (c *Client) Conversion(ctx context.Context) (status convert.Status, err err
 }
 
 // ConversionStep implements convert.Peer.
-func (c *Client) ConversionStep(ctx context.Context, step convert.Step, r convert.Request) (report convert.Report,
-	err error) {
-	err = c.call(ctx, http.MethodPost, conversionPath+"/"+string(step), r, &report)
-	return report, err
+func (c *Client) ConversionStep(ctx context.Context, step convert.Step, r convert.Request) (convert.Report, error) {
+	return receive[convert.Report](ctx, c, http.MethodPost, conversionPath+"/"+string(step), r)
 }

@@ -24,54 +24,38 @@ type DrillList struct {
 
 func (s *Server) drillRoutes() []route {
 	return []route{
-		{"POST", "/api/v1/mirrors/{name}/drill", s.mirrorDrill},
-		{"GET", "/api/v1/drills", s.drillList},
-		{"DELETE", "/api/v1/drills/{drill}", s.drillDelete},
+		{"POST", "/api/v1/mirrors/{name}/drill", withBody(s.mirrorDrill)},
+		{"GET", "/api/v1/drills", responding(s.drillList)},
+		{"DELETE", "/api/v1/drills/{drill}", responding(s.drillDelete)},
 	}
 }
 
 // isDryRun reports ?dryRun=true.
 func isDryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") == "true" }
 
-func (s *Server) mirrorDrill(w http.ResponseWriter, r *http.Request) error {
-	var req status.DrillRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) mirrorDrill(r *http.Request, req status.DrillRequest) (any, error) {
 	// What an operator interrupts half-way leaves nothing.
-	report, err := s.node.Mirrors().Drill(r.Context(), r.PathValue("name"), req)
-	if err != nil {
-		return err
-	}
-	return answer(w, report)
+	return s.node.Mirrors().Drill(r.Context(), r.PathValue("name"), req)
 }
 
-func (s *Server) drillList(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) drillList(r *http.Request) (any, error) {
 	list, err := s.node.Mirrors().Drills(r.Context())
-	if err != nil {
-		return err
-	}
-	return answer(w, DrillList{Drills: list})
+	return DrillList{Drills: list}, err
 }
 
-func (s *Server) drillDelete(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) drillDelete(r *http.Request) (any, error) {
 	words, err := s.node.Mirrors().DeleteDrill(context.WithoutCancel(r.Context()), r.PathValue("drill"), isDryRun(r))
-	if err != nil {
-		return err
-	}
-	return answer(w, Done{Message: words})
+	return Done{Message: words}, err
 }
 
 // Drill makes a fork of a mirror's topics, or only says what it would fork.
-func (c *Client) Drill(ctx context.Context, name string, r status.DrillRequest) (report status.DrillReport, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/drill"), r, &report)
-	return report, err
+func (c *Client) Drill(ctx context.Context, name string, r status.DrillRequest) (status.DrillReport, error) {
+	return receive[status.DrillReport](ctx, c, http.MethodPost, mirrorPath(name, "/drill"), r)
 }
 
 // Drills lists the forks that are there.
 func (c *Client) Drills(ctx context.Context) ([]status.Drill, error) {
-	var l DrillList
-	err := c.call(ctx, http.MethodGet, "/api/v1/drills", nil, &l)
+	l, err := receive[DrillList](ctx, c, http.MethodGet, "/api/v1/drills", nil)
 	return l.Drills, err
 }
 
@@ -81,20 +65,17 @@ func (c *Client) DeleteDrill(ctx context.Context, drill string, dryRun bool) ([]
 	if dryRun {
 		path += "?dryRun=true"
 	}
-	var d Done
-	err := c.call(ctx, http.MethodDelete, path, nil, &d)
+	d, err := receive[Done](ctx, c, http.MethodDelete, path, nil)
 	return d.Message, err
 }
 
 // TryVerb says what start, pause or resume would do.
-func (c *Client) TryVerb(ctx context.Context, name, verb string) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/"+verb+"?dryRun=true"), nil, &st)
-	return st, err
+func (c *Client) TryVerb(ctx context.Context, name, verb string) (status.Status, error) {
+	return receive[status.Status](ctx, c, http.MethodPost, mirrorPath(name, "/"+verb+"?dryRun=true"), nil)
 }
 
 // TryDelete says whether a mirror would be forgotten.
 func (c *Client) TryDelete(ctx context.Context, name string) ([]string, error) {
-	var d Done
-	err := c.call(ctx, http.MethodDelete, mirrorPath(name, "?dryRun=true"), nil, &d)
+	d, err := receive[Done](ctx, c, http.MethodDelete, mirrorPath(name, "?dryRun=true"), nil)
 	return d.Message, err
 }

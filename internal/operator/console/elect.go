@@ -48,14 +48,10 @@ func (q ElectRequest) validate(image *meta.Image) error {
 	return nil
 }
 
-func (s *Server) clusterElect(w http.ResponseWriter, r *http.Request) error {
-	var q ElectRequest
-	if err := readJSON(r, &q); err != nil {
-		return err
-	}
+func (s *Server) clusterElect(r *http.Request, q ElectRequest) (any, error) {
 	image := s.node.Image()
 	if err := q.validate(image); err != nil {
-		return err
+		return nil, err
 	}
 	result := ElectResult{Elected: []ElectedLeader{}, Leaderless: []control.Outage{}}
 	var forced []control.Outage
@@ -84,11 +80,10 @@ func (s *Server) clusterElect(w http.ResponseWriter, r *http.Request) error {
 		}
 		result.Leaderless = append(result.Leaderless, o)
 	}
-	return answer(w, result)
+	return result, nil
 }
 
 // Elect forces an election among the running replicas of leaderless partitions.
-func (c *Client) Elect(ctx context.Context, q ElectRequest) (out ElectResult, err error) {
-	err = c.call(ctx, http.MethodPost, "/api/v1/cluster/elect", q, &out)
-	return out, err
+func (c *Client) Elect(ctx context.Context, q ElectRequest) (ElectResult, error) {
+	return receive[ElectResult](ctx, c, http.MethodPost, "/api/v1/cluster/elect", q)
 }

@@ -30,11 +30,11 @@ func (s *Server) returnRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*tokafka.Restorer).Abort)},
 		{"GET", "/api/v1/mirrors/{name}/planning", returnHandler(s, planningProgress)},
-		{"POST", "/api/v1/client-properties", s.clientProperties},
+		{"POST", "/api/v1/client-properties", responding(s.clientProperties)},
 		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*tokafka.Service).SaveTail)},
 		{"POST", "/api/v1/mirrors/{name}/translate", returnHandler(s, (*tokafka.Service).Translate)},
-		{"GET", "/api/v1/mirrors/{name}/clients", s.mirrorClients},
-		{"GET", "/api/v1/mirrors/{name}/transactions", s.mirrorTransactions},
+		{"GET", "/api/v1/mirrors/{name}/clients", responding(s.mirrorClients)},
+		{"GET", "/api/v1/mirrors/{name}/transactions", responding(s.mirrorTransactions)},
 		{"POST", "/api/v1/mirrors/{name}/fence", returnHandler(s, fence)},
 		{"POST", "/api/v1/mirrors/{name}/unfence", returnHandler(s, unfence)},
 	}
@@ -42,18 +42,10 @@ func (s *Server) returnRoutes() []route {
 
 func returnHandler[In, Out any](
 	s *Server, call func(*tokafka.Service, context.Context, string, In) (Out, error),
-) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		var in In
-		if err := readJSON(r, &in); err != nil {
-			return err
-		}
-		out, err := call(s.node.Mirrors().Returns(), r.Context(), r.PathValue("name"), in)
-		if err != nil {
-			return err
-		}
-		return answer(w, out)
-	}
+) handler {
+	return withBody(func(r *http.Request, in In) (any, error) {
+		return call(s.node.Mirrors().Returns(), r.Context(), r.PathValue("name"), in)
+	})
 }
 
 // withFindings completes the status that read returns.
@@ -83,63 +75,53 @@ func unfence(svc *tokafka.Service, ctx context.Context, name string, r status.Un
 }
 
 // PreviewReturn plans a return to Kafka.
-func (c *Client) PreviewReturn(ctx context.Context, name string, r status.ReturnRequest) (p status.ReturnPlan, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/preview"), r, &p)
-	return p, err
+func (c *Client) PreviewReturn(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnPlan, error) {
+	return receive[status.ReturnPlan](ctx, c, http.MethodPost, mirrorPath(name, "/return/preview"), r)
 }
 
 // StartReturn starts or resumes a return, which continues in the background.
-func (c *Client) StartReturn(ctx context.Context, name string, r status.ReturnRequest) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return"), r, &st)
-	return st, err
+func (c *Client) StartReturn(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodPost, mirrorPath(name, "/return"), r)
 }
 
 // ReturnStatus reports a mirror's newest return.
-func (c *Client) ReturnStatus(ctx context.Context, name string) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return"), nil, &st)
-	return st, err
+func (c *Client) ReturnStatus(ctx context.Context, name string) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodGet, mirrorPath(name, "/return"), nil)
 }
 
 // ReturnReview is ReturnStatus with a comparison of the waiting records.
-func (c *Client) ReturnReview(ctx context.Context, name string) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return/review"), nil, &st)
-	return st, err
+func (c *Client) ReturnReview(ctx context.Context, name string) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodGet, mirrorPath(name, "/return/review"), nil)
 }
 
 // ReturnWaiting is ReturnStatus with exact counts of the waiting records, also while a return is in progress.
-func (c *Client) ReturnWaiting(ctx context.Context, name string) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return/waiting"), nil, &st)
-	return st, err
+func (c *Client) ReturnWaiting(ctx context.Context, name string) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodGet, mirrorPath(name, "/return/waiting"), nil)
 }
 
 // AbortReturn begins to abort a return.
-func (c *Client) AbortReturn(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/abort"), r, &st)
-	return st, err
+func (c *Client) AbortReturn(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodPost, mirrorPath(name, "/return/abort"), r)
 }
 
 // GuestOrders sends a guest's report, and returns its orders.
-func (c *Client) GuestOrders(ctx context.Context, name string, r takeover.Report) (orders takeover.Orders, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/guest"), r, &orders)
-	return orders, err
+func (c *Client) GuestOrders(ctx context.Context, name string, r takeover.Report) (takeover.Orders, error) {
+	return receive[takeover.Orders](ctx, c, http.MethodPost, mirrorPath(name, "/return/guest"), r)
 }
 
 // SaveTail saves the records that only the old source has.
-func (c *Client) SaveTail(ctx context.Context, name string, r status.SaveTailRequest) (saved status.SavedTails, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/save-tail"), r, &saved)
-	return saved, err
+func (c *Client) SaveTail(ctx context.Context, name string, r status.SaveTailRequest) (status.SavedTails, error) {
+	return receive[status.SavedTails](ctx, c, http.MethodPost, mirrorPath(name, "/save-tail"), r)
 }
 
 // Unfence removes a switchover's fence from Kafka.
-func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceRequest) (d Done, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/unfence"), r, &d)
-	return d, err
+func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceRequest) (Done, error) {
+	return receive[Done](ctx, c, http.MethodPost, mirrorPath(name, "/unfence"), r)
 }
 
 // TranslateOffsets translates positions from before a return or a restore.
-func (c *Client) TranslateOffsets(ctx context.Context, name string, r status.TranslateRequest) (t status.Translation, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/translate"), r, &t)
-	return t, err
+func (c *Client) TranslateOffsets(ctx context.Context, name string, r status.TranslateRequest) (status.Translation, error) {
+	return receive[status.Translation](ctx, c, http.MethodPost, mirrorPath(name, "/translate"), r)
 }
 
 // PlanningProgress says what a node's planning of a return or a restore is doing.
@@ -154,7 +136,6 @@ func planningProgress(svc *tokafka.Service, _ context.Context, name string, _ st
 }
 
 // PlanningProgress asks the node that has served the client's last request.
-func (c *Client) PlanningProgress(ctx context.Context, name string) (p PlanningProgress, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/planning"), nil, &p)
-	return p, err
+func (c *Client) PlanningProgress(ctx context.Context, name string) (PlanningProgress, error) {
+	return receive[PlanningProgress](ctx, c, http.MethodGet, mirrorPath(name, "/planning"), nil)
 }

@@ -49,32 +49,24 @@ type TopicsRequest struct {
 	StartID string `json:"startId,omitempty"`
 }
 
-func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
-	var req status.PreviewRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) mirrorPreview(r *http.Request, req status.PreviewRequest) (any, error) {
 	req.Point = status.PointChoice(r.URL.Query().Get("consistent"))
 	p, err := s.node.Mirrors().Preview(r.Context(), r.PathValue("name"), req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	p.Findings = briefing.Preview(p)
-	return answer(w, p)
+	return p, nil
 }
 
-func (s *Server) mirrorFailback(w http.ResponseWriter, r *http.Request) error {
-	var req status.FailbackRequest
-	if err := readJSON(r, &req); err != nil {
-		return err
-	}
+func (s *Server) mirrorFailback(r *http.Request, req status.FailbackRequest) (any, error) {
 	// As a failover's, the decision doesn't end with the connection.
 	p, err := s.node.Mirrors().Failback(context.WithoutCancel(r.Context()), r.PathValue("name"), req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	p.Findings = briefing.Preview(p)
-	return answer(w, p)
+	return p, nil
 }
 
 func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error {
@@ -93,12 +85,8 @@ func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error 
 }
 
 // words answers a verb on topics with what it did.
-func (s *Server) words(verb string, do func(m Mirrors, ctx context.Context, name string, req TopicsRequest) ([]string, error)) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		var req TopicsRequest
-		if err := readJSON(r, &req); err != nil {
-			return err
-		}
+func (s *Server) words(verb string, do func(m Mirrors, ctx context.Context, name string, req TopicsRequest) ([]string, error)) handler {
+	return withBody(func(r *http.Request, req TopicsRequest) (any, error) {
 		ctx, name, mirrors := context.WithoutCancel(r.Context()), r.PathValue("name"), s.node.Mirrors()
 		var words []string
 		var err error
@@ -107,14 +95,11 @@ func (s *Server) words(verb string, do func(m Mirrors, ctx context.Context, name
 		} else {
 			words, err = do(mirrors, ctx, name, req)
 		}
-		if err != nil {
-			return err
-		}
 		if words == nil {
 			words = []string{}
 		}
-		return answer(w, Done{Message: words})
-	}
+		return Done{Message: words}, err
+	})
 }
 
 func abandon(m Mirrors, ctx context.Context, name string, req TopicsRequest) ([]string, error) {
@@ -144,39 +129,34 @@ func startless(req TopicsRequest) error {
 }
 
 // Preview plays a failback.
-func (c *Client) Preview(ctx context.Context, name string, r status.PreviewRequest) (p status.Preview, err error) {
+func (c *Client) Preview(ctx context.Context, name string, r status.PreviewRequest) (status.Preview, error) {
 	path := "/preview"
 	if r.Point != "" {
 		path += "?consistent=" + string(r.Point)
 	}
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, path), r, &p)
-	return p, err
+	return receive[status.Preview](ctx, c, http.MethodPost, mirrorPath(name, path), r)
 }
 
 // Failback makes topics that exist on the node mirrors.
-func (c *Client) Failback(ctx context.Context, name string, r status.FailbackRequest) (p status.Preview, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failback"), r, &p)
-	return p, err
+func (c *Client) Failback(ctx context.Context, name string, r status.FailbackRequest) (status.Preview, error) {
+	return receive[status.Preview](ctx, c, http.MethodPost, mirrorPath(name, "/failback"), r)
 }
 
 // Switchover changes sides without loss. Ending ctx before it has promoted takes it back.
-func (c *Client) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (st status.Status, err error) {
+func (c *Client) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (status.Status, error) {
 	query := url.Values{}
 	ctx = onUsable(ctx, query, r.Usable)
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/switchover?"+query.Encode()), r, &st)
-	return st, err
+	return receive[status.Status](ctx, c, http.MethodPost, mirrorPath(name, "/switchover?"+query.Encode()), r)
 }
 
 // OnTopics has a mirror's verb (abandon, accept-gap) done on topics, or says what it would do.
 func (c *Client) OnTopics(ctx context.Context, name, verb string, r TopicsRequest) ([]string, error) {
-	var d Done
-	err := c.call(ctx, http.MethodPost, mirrorPath(name, "/"+verb), r, &d)
+	d, err := receive[Done](ctx, c, http.MethodPost, mirrorPath(name, "/"+verb), r)
 	return d.Message, err
 }
 
 // Reopen opens what a switchover left closed to writes, or says what that is.
 func (c *Client) Reopen(ctx context.Context, r TopicsRequest) ([]string, error) {
-	var d Done
-	err := c.call(ctx, http.MethodPost, "/api/v1/fences/reopen", r, &d)
+	d, err := receive[Done](ctx, c, http.MethodPost, "/api/v1/fences/reopen", r)
 	return d.Message, err
 }

@@ -21,7 +21,6 @@ func (s *Server) mirrorRoute(w http.ResponseWriter, r *http.Request) error {
 }
 
 // Route runs a mirror's route hook. A failure of the hook is in the result, not in the error.
-func (c *Client) Route(ctx context.Context, name string, req status.RouteRequest) (done status.Route, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/route"), req, &done)
-	return done, err
+func (c *Client) Route(ctx context.Context, name string, req status.RouteRequest) (status.Route, error) {
+	return receive[status.Route](ctx, c, http.MethodPost, mirrorPath(name, "/route"), req)
 }

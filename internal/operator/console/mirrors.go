@@ -16,93 +16,74 @@ type MirrorList struct {
 	Mirrors []status.Status `json:"mirrors"`
 }
 
-func (s *Server) mirrorList(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorList(r *http.Request) (any, error) {
 	mirrors, err := s.node.Mirrors().List(r.Context())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if mirrors == nil {
 		mirrors = []status.Status{}
 	}
-	return answer(w, MirrorList{Mirrors: mirrors})
+	return MirrorList{Mirrors: mirrors}, nil
 }
 
-func (s *Server) mirrorCreate(w http.ResponseWriter, r *http.Request) error {
-	var spec mirrorconfig.Spec
-	if err := readJSON(r, &spec); err != nil {
-		return err
-	}
+func (s *Server) mirrorCreate(r *http.Request, spec mirrorconfig.Spec) (any, error) {
 	if err := s.node.Mirrors().Create(r.Context(), spec); err != nil {
-		return err
+		return nil, err
 	}
-	return s.statusOf(w, r, spec.Name)
+	return s.node.Mirrors().StatusEverywhere(r.Context(), spec.Name)
 }
 
-func (s *Server) statusOf(w http.ResponseWriter, r *http.Request, name string) error {
-	st, err := s.node.Mirrors().StatusEverywhere(r.Context(), name)
-	if err != nil {
-		return err
-	}
-	return answer(w, st)
-}
-
-func (s *Server) mirrorStatus(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorStatus(r *http.Request) (any, error) {
 	if r.URL.Query().Get("only") == "startId" {
 		if e, ok := s.node.Image().Mirror(r.PathValue("name")); ok {
-			return answer(w, status.Status{Mirror: e.ID, StartID: e.Record.StartID, Partitions: []status.PartitionStatus{}})
+			return status.Status{Mirror: e.ID, StartID: e.Record.StartID, Partitions: []status.PartitionStatus{}}, nil
 		}
 	}
-	return s.statusOf(w, r, r.PathValue("name"))
+	return s.node.Mirrors().StatusEverywhere(r.Context(), r.PathValue("name"))
 }
 
-func (s *Server) mirrorDescribe(w http.ResponseWriter, r *http.Request) error {
-	d, err := s.node.Mirrors().Describe(r.Context(), r.PathValue("name"))
-	if err != nil {
-		return err
-	}
-	return answer(w, d)
+func (s *Server) mirrorDescribe(r *http.Request) (any, error) {
+	return s.node.Mirrors().Describe(r.Context(), r.PathValue("name"))
 }
 
-func (s *Server) mirrorDelete(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) mirrorDelete(r *http.Request) (any, error) {
 	if isDryRun(r) {
 		words, err := s.node.Mirrors().Would(r.Context(), r.PathValue("name"), "delete", nil)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return answer(w, Done{Message: words})
+		return Done{Message: words}, nil
 	}
-	if err := s.node.Mirrors().Delete(r.Context(), r.PathValue("name")); err != nil {
-		return err
-	}
-	return answer(w, struct{}{})
+	return struct{}{}, s.node.Mirrors().Delete(r.Context(), r.PathValue("name"))
 }
 
 // verb answers a POST that changes a mirror's state with the state afterwards.
-func (s *Server) verb(verb string, do func(Mirrors, context.Context, string) error) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) verb(verb string, do func(Mirrors, context.Context, string) error) handler {
+	return responding(func(r *http.Request) (any, error) {
 		name := r.PathValue("name")
 		if isDryRun(r) {
-			return s.wouldVerb(w, r, name, verb)
+			return s.wouldVerb(r, name, verb)
 		}
 		if err := do(s.node.Mirrors(), r.Context(), name); err != nil {
-			return err
+			return nil, err
 		}
-		return s.statusOf(w, r, name)
-	}
+		return s.node.Mirrors().StatusEverywhere(r.Context(), name)
+	})
 }
 
 // wouldVerb answers with the present state and what the verb would do, in words.
-func (s *Server) wouldVerb(w http.ResponseWriter, r *http.Request, name, verb string) error {
+func (s *Server) wouldVerb(r *http.Request, name, verb string) (any, error) {
 	words, err := s.node.Mirrors().Would(r.Context(), name, verb, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	st, err := s.node.Mirrors().StatusEverywhere(r.Context(), name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	st.Message = words
-	return answer(w, st)
+	return st, nil
 }
 
 // FailoverRequest is the body of a failover; empty means the whole mirror.

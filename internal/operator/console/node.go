@@ -58,11 +58,11 @@ type Events struct {
 }
 
 // events tells all events, or those at or after ?since= (ms since 1970), of ?mirror= and of ?kind=.
-func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) events(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	since, err := strconv.ParseInt(cmp.Or(q.Get("since"), "0"), 10, 64)
 	if err != nil {
-		return fmt.Errorf("%w: since %q: want milliseconds since 1970", errInput, q.Get("since"))
+		return nil, fmt.Errorf("%w: since %q: want milliseconds since 1970", errInput, q.Get("since"))
 	}
 	events := []status.Event{}
 	for _, e := range s.node.Mirrors().Events() {
@@ -70,7 +70,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 			events = append(events, e)
 		}
 	}
-	return answer(w, Events{Events: events})
+	return Events{Events: events}, nil
 }
 
 func (s *Server) openapi(w http.ResponseWriter, _ *http.Request) error {

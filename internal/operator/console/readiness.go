@@ -17,9 +17,8 @@ func (s *Server) mirrorCheck(w http.ResponseWriter, r *http.Request) error {
 }
 
 // Check reports whether applications would work on the standby if the source died now.
-func (c *Client) Check(ctx context.Context, name string) (check verdict.Check, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/check"), nil, &check)
-	return check, err
+func (c *Client) Check(ctx context.Context, name string) (verdict.Check, error) {
+	return receive[verdict.Check](ctx, c, http.MethodGet, mirrorPath(name, "/check"), nil)
 }
 
 // Refetched is the response to POST /api/v1/mirrors/{name}/refetch.
@@ -40,7 +39,6 @@ func (s *Server) mirrorRefetch(w http.ResponseWriter, r *http.Request) error {
 }
 
 // Refetch restores the oldest records of one node's replicas from the source.
-func (c *Client) Refetch(ctx context.Context, name string, req refetch.Request) (done Refetched, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/refetch"), req, &done)
-	return done, err
+func (c *Client) Refetch(ctx context.Context, name string, req refetch.Request) (Refetched, error) {
+	return receive[Refetched](ctx, c, http.MethodPost, mirrorPath(name, "/refetch"), req)
 }

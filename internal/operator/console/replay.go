@@ -148,8 +148,7 @@ func (s *Server) replayJob(ctx context.Context, from entrySource, id string, req
 
 // TopicSettings returns the settings in force for a topic, which a replay depends on.
 func (c *Client) TopicSettings(ctx context.Context, topic string) (map[string]string, error) {
-	var detail browse.TopicDetail
-	err := c.call(ctx, http.MethodGet, "/api/v1/topics/"+url.PathEscape(topic), nil, &detail)
+	detail, err := receive[browse.TopicDetail](ctx, c, http.MethodGet, "/api/v1/topics/"+url.PathEscape(topic), nil)
 	settings := map[string]string{}
 	for _, s := range detail.Settings {
 		settings[s.Name] = s.Value

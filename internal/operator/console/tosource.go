@@ -11,7 +11,7 @@ import (
 
 func restorerHandler[In, Out any](
 	s *Server, call func(*tokafka.Restorer, context.Context, string, In) (Out, error),
-) func(http.ResponseWriter, *http.Request) error {
+) handler {
 	return returnHandler(s, func(svc *tokafka.Service, ctx context.Context, name string, in In) (Out, error) {
 		return call(svc.ToSource(), ctx, name, in)
 	})
@@ -32,25 +32,21 @@ func previewSourceRestore(
 }
 
 // PreviewSourceRestore plans a restore at a mirror's source.
-func (c *Client) PreviewSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (p status.SourceRestorePlan, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore/preview"), r, &p)
-	return p, err
+func (c *Client) PreviewSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (status.SourceRestorePlan, error) {
+	return receive[status.SourceRestorePlan](ctx, c, http.MethodPost, mirrorPath(name, "/source-restore/preview"), r)
 }
 
 // StartSourceRestore starts or resumes a restore at the source, which continues in the background.
-func (c *Client) StartSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore"), r, &st)
-	return st, err
+func (c *Client) StartSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodPost, mirrorPath(name, "/source-restore"), r)
 }
 
 // SourceRestoreStatus reports a mirror's newest restore at the source.
-func (c *Client) SourceRestoreStatus(ctx context.Context, name string) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/source-restore"), nil, &st)
-	return st, err
+func (c *Client) SourceRestoreStatus(ctx context.Context, name string) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodGet, mirrorPath(name, "/source-restore"), nil)
 }
 
 // AbortSourceRestore begins to abort a restore at the source.
-func (c *Client) AbortSourceRestore(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore/abort"), r, &st)
-	return st, err
+func (c *Client) AbortSourceRestore(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
+	return receive[status.ReturnStatus](ctx, c, http.MethodPost, mirrorPath(name, "/source-restore/abort"), r)
 }

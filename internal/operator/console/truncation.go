@@ -19,32 +19,20 @@ func (s *Server) truncationRoutes() []route {
 		{"POST", "/api/v1/mirrors/{name}/truncation/preview", truncationHandler(s, (*truncation.Service).Compare)},
 		{"POST", tailsRoute, s.saveTails},
 		{"POST", "/api/v1/mirrors/{name}/truncation", truncationHandler(s, (*truncation.Service).Report)},
-		{"GET", "/api/v1/mirrors/{name}/truncation", s.truncationStatus},
+		{"GET", "/api/v1/mirrors/{name}/truncation", responding(s.truncationStatus)},
 	}
 }
 
 func truncationHandler[In, Out any](
 	s *Server, call func(*truncation.Service, context.Context, string, In) (Out, error),
-) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		var in In
-		if err := readJSON(r, &in); err != nil {
-			return err
-		}
-		out, err := call(s.node.Mirrors().Truncations(), r.Context(), r.PathValue("name"), in)
-		if err != nil {
-			return err
-		}
-		return answer(w, out)
-	}
+) handler {
+	return withBody(func(r *http.Request, in In) (any, error) {
+		return call(s.node.Mirrors().Truncations(), r.Context(), r.PathValue("name"), in)
+	})
 }
 
-func (s *Server) truncationStatus(w http.ResponseWriter, r *http.Request) error {
-	st, err := s.node.Mirrors().Truncations().Status(r.PathValue("name"))
-	if err != nil {
-		return err
-	}
-	return answer(w, st)
+func (s *Server) truncationStatus(r *http.Request) (any, error) {
+	return s.node.Mirrors().Truncations().Status(r.PathValue("name"))
 }
 
 func (s *Server) saveTails(w http.ResponseWriter, r *http.Request) (err error) {
@@ -78,9 +66,8 @@ func (s *Server) storeCopy(r *http.Request) error {
 // CompareReplicas relates the replicas of a stopped Kafka broker to the mirrored records.
 func (c *Client) CompareReplicas(
 	ctx context.Context, name string, q status.TruncationQuery,
-) (points status.TruncationPoints, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/truncation/preview"), q, &points)
-	return points, err
+) (status.TruncationPoints, error) {
+	return receive[status.TruncationPoints](ctx, c, http.MethodPost, mirrorPath(name, "/truncation/preview"), q)
 }
 
 // UploadTails returns once the tails are durable in the vaults of a majority of their replicas.
@@ -91,15 +78,13 @@ func (c *Client) UploadTails(ctx context.Context, name string, tails io.Reader) 
 // ReportTruncation records that the truncation of a Kafka broker has begun or finished.
 func (c *Client) ReportTruncation(
 	ctx context.Context, name string, r status.TruncationReport,
-) (st status.TruncationStatus, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/truncation"), r, &st)
-	return st, err
+) (status.TruncationStatus, error) {
+	return receive[status.TruncationStatus](ctx, c, http.MethodPost, mirrorPath(name, "/truncation"), r)
 }
 
 // TruncationStatus lists Kafka's brokers that have been truncated.
-func (c *Client) TruncationStatus(ctx context.Context, name string) (st status.TruncationStatus, err error) {
-	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/truncation"), nil, &st)
-	return st, err
+func (c *Client) TruncationStatus(ctx context.Context, name string) (status.TruncationStatus, error) {
+	return receive[status.TruncationStatus](ctx, c, http.MethodGet, mirrorPath(name, "/truncation"), nil)
 }
 
 // upload posts a stream to the address in use. A stream cannot be sent again, so no other address is tried.

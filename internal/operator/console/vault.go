@@ -19,16 +19,16 @@ type VaultList struct {
 	Usage   vault.Usage   `json:"usage"`
 }
 
-func (s *Server) vaultList(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) vaultList(r *http.Request) (any, error) {
 	s.node.Mirrors().Returns().Recovery().EnterVault(r.Context())
 	entries, err := s.node.Vault().List()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if entries == nil {
 		entries = []vault.Entry{}
 	}
-	return answer(w, VaultList{Entries: entries, Usage: s.node.Vault().Usage()})
+	return VaultList{Entries: entries, Usage: s.node.Vault().Usage()}, nil
 }
 
 // vaultError tells an entry that isn't there from a vault that can't be read.
@@ -39,33 +39,30 @@ func vaultError(err error) error {
 	return err
 }
 
-func (s *Server) vaultShow(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) vaultShow(r *http.Request) (any, error) {
 	e, err := s.node.Vault().Show(r.PathValue("id"))
-	if err != nil {
-		return vaultError(err)
-	}
-	return answer(w, e)
+	return e, vaultError(err)
 }
 
-func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) vaultPurge(r *http.Request) (any, error) {
 	id := r.PathValue("id")
 	if r.URL.Query().Get("force") != "true" {
 		if err := s.checkUnprotected(r.Context(), id); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	failure := s.node.Vault().Purge(id) // first, because a full disk can keep the metadata from changing
 	if failure != nil && !errors.Is(failure, vault.ErrNoEntry) {
-		return vaultError(failure)
+		return nil, vaultError(failure)
 	}
 	wasOwed, err := s.node.Mirrors().Returns().Recovery().Waive(r.Context(), id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if failure != nil && !wasOwed {
-		return vaultError(failure)
+		return nil, vaultError(failure)
 	}
-	return answer(w, struct{}{})
+	return struct{}{}, nil
 }
 
 // checkUnprotected fails unless this node has an entry, and its records are safe without it.
@@ -86,20 +83,16 @@ func (s *Server) checkUnprotected(ctx context.Context, id string) error {
 }
 
 // vaultReplayed notes a replay that whoever made it has found complete.
-func (s *Server) vaultReplayed(w http.ResponseWriter, r *http.Request) error {
-	var done vault.Replay
-	if err := readJSON(r, &done); err != nil {
-		return err
-	}
+func (s *Server) vaultReplayed(r *http.Request, done vault.Replay) (any, error) {
 	if done.Topic == "" || done.Partition < 0 {
-		return fmt.Errorf("%w: a replay needs a topic and a partition", errInput)
+		return nil, fmt.Errorf("%w: a replay needs a topic and a partition", errInput)
 	}
 	done.At = types.Millis(time.Now().UnixMilli())
 	if err := s.node.Vault().NoteReplay(r.PathValue("id"), done); err != nil {
-		return vaultError(err)
+		return nil, vaultError(err)
 	}
 	s.node.Mirrors().Returns().Recovery().EnterVault(r.Context())
-	return answer(w, struct{}{})
+	return struct{}{}, nil
 }
 
 // vaultExport streams an entry as raw batches (?format=segments) or as one JSON record a line (?format=json).

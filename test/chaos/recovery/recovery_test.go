@@ -74,7 +74,7 @@ func TestRecoveryAfterAMinuteOfSilence(t *testing.T) {
 			if whole > limit || caughtUp > sourceLimit {
 				t.Errorf("want at most %s and %s", limit, sourceLimit)
 			}
-			_, err := s.api().Failover(t.Context(), "m", nil)
+			_, err := s.api().FailoverOf(t.Context(), "m", console.FailoverRequest{})
 			must.NoError(t, err, s.caughtUp())
 			s.write(s.standby)
 		})
