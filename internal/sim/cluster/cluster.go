@@ -38,7 +38,6 @@ type Cluster struct {
 
 	storeIsDown   bool
 	lastAdvance   time.Duration
-	topicsMade    int
 	wantTopic     types.TopicID // the present topic's id; zero while it is deleted
 	Topic         types.TopicID // as the store has it, zero if there is none
 	clientWork    sync.WaitGroup
@@ -50,7 +49,6 @@ type Cluster struct {
 	manual        bool // a script starts what has stopped
 	healed        bool
 	healedAt      time.Duration
-	lastPush      time.Duration
 	registrations map[string]life // registrations that were sent, by their bytes
 	Logger        *slog.Logger
 }
@@ -200,7 +198,6 @@ func (c *Cluster) Operate(d kernel.Dice, what string, do func(m *Machine) error)
 func (c *Cluster) OrderTopic() {
 	d := c.Kernel.Dice("topic")
 	if c.wantTopic.IsZero() {
-		c.topicsMade++
 		var id types.TopicID
 		for i := range id {
 			id[i] = byte(d.IntN(256))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -47,13 +48,7 @@ func (m *Machine) ask(ctx context.Context, p *kernel.Process, to types.BrokerID,
 
 // askWithin is ask for who waits for another time.
 func (m *Machine) askWithin(ctx context.Context, p *kernel.Process, to types.BrokerID, what string, patience time.Duration, serve func(leader *Machine, reply func(arrived func()))) error {
-	settled, lost := false, false
-	once := func(f func()) {
-		if !settled && !p.Dead {
-			p.Do(func() { settled = true; f() })
-		}
-	}
-	m.Cluster.net.Call(m.Name, m.Cluster.Machine(to).Name, what, patience, func(reply func(func())) {
+	return exchange(ctx, m.Cluster.net, p, m.Name, m.Cluster.Machine(to).Name, what, patience, ErrLost, func(reply func(func())) {
 		leader := m.Cluster.Machine(to)
 		if !leader.Serves() {
 			return
@@ -62,16 +57,8 @@ func (m *Machine) askWithin(ctx context.Context, p *kernel.Process, to types.Bro
 			leader.reachedBy = map[types.BrokerID]time.Duration{}
 		}
 		leader.reachedBy[m.ID] = m.Kernel.Now
-		leader.Process.Do(func() { serve(leader, func(f func()) { reply(func() { once(f) }) }) })
-	}, func() { once(func() { lost = true }) })
-	if err := p.Until(ctx, func() bool { return settled }); err != nil {
-		settled = true
-		return err
-	}
-	if lost {
-		return ErrLost
-	}
-	return nil
+		leader.Process.Do(func() { serve(leader, reply) })
+	})
 }
 
 // ListOffsets implements follow.Client.
@@ -125,11 +112,7 @@ func (f *fetchLink) Remove(tp types.TopicPartition) { delete(f.wanted, tp) }
 
 // Fetch implements follow.Session.
 func (f *fetchLink) Fetch(ctx context.Context, _ src.FetchLimits) (*src.FetchAnswer, error) {
-	asked := make([]src.FetchPartition, 0, len(f.wanted))
-	for _, p := range f.wanted {
-		asked = append(asked, p)
-	}
-	slices.SortFunc(asked, func(a, b src.FetchPartition) int {
+	asked := slices.SortedFunc(maps.Values(f.wanted), func(a, b src.FetchPartition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	if f.m.Cluster.mutation.lateAnswers && f.last != nil && f.m.Kernel.Dice("late answers").Chance(0.05) {

@@ -256,9 +256,7 @@ func (j *Judge) keepsOne(members []meta.ISRMember) bool {
 // sameReplicas reports whether who held a partition then holds it now, and somebody leads it:
 // then the best of their logs has all that was promised.
 func sameReplicas(then []types.BrokerID, now *meta.PartitionRecord) bool {
-	a, b := slices.Clone(then), slices.Clone(now.Replicas)
-	slices.Sort(a)
-	slices.Sort(b)
+	a, b := slices.Sorted(slices.Values(then)), slices.Sorted(slices.Values(now.Replicas))
 	return slices.Equal(a, b) && now.Leader != types.NoBroker && !now.Restored
 }
 

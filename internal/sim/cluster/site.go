@@ -120,6 +120,13 @@ func (m *Machine) askFor(ctx context.Context, p *kernel.Process, at *Machine, wh
 
 // Exchange is a request over the network from within a task, and the wait for its answer.
 func Exchange(ctx context.Context, net *kernel.Network, p *kernel.Process, from, to, what string, patience time.Duration, serve func(reply func(arrived func()))) error {
+	lostErr := &src.Error{Kind: src.ErrUnreachable, Sentence: what + " to " + to + ": no answer in time"}
+	return exchange(ctx, net, p, from, to, what, patience, lostErr, serve)
+}
+
+// exchange is Exchange with the error to return if no response arrives in time.
+func exchange(ctx context.Context, net *kernel.Network, p *kernel.Process, from, to, what string, patience time.Duration,
+	lostErr error, serve func(reply func(arrived func()))) error {
 	settled, lost := false, false
 	once := func(f func()) {
 		if !settled && !p.Dead {
@@ -134,7 +141,7 @@ func Exchange(ctx context.Context, net *kernel.Network, p *kernel.Process, from,
 		return err
 	}
 	if lost {
-		return &src.Error{Kind: src.ErrUnreachable, Sentence: what + " to " + to + ": no answer in time"}
+		return lostErr
 	}
 	return nil
 }

@@ -32,27 +32,13 @@ func newStoreLink(m *Machine) *StoreLink { return &StoreLink{Machine: m, p: m.Pr
 // at the store; what it gives runs here with the answer.
 func (s *StoreLink) call(ctx context.Context, what string, do func(*mem.Store) (arrived func())) error {
 	const timeout = 2 * time.Second
-	settled, lost := false, false
-	once := func(f func()) {
-		if !settled && !s.p.Dead {
-			s.p.Do(func() { settled = true; f() })
-		}
-	}
 	c := s.Machine.Cluster
-	c.net.Call(s.Machine.Name, c.storeName(), what, timeout, func(reply func(func())) {
+	return exchange(ctx, c.net, s.p, s.Machine.Name, c.storeName(), what, timeout, context.DeadlineExceeded, func(reply func(func())) {
 		c.StoreNow()
 		arrived := do(c.Store)
 		c.StoreChanged()
-		reply(func() { once(arrived) })
-	}, func() { once(func() { lost = true }) })
-	if err := s.p.Until(ctx, func() bool { return settled }); err != nil {
-		settled = true
-		return err
-	}
-	if lost {
-		return context.DeadlineExceeded
-	}
-	return nil
+		reply(arrived)
+	})
 }
 
 // Get implements metastore.Store.

@@ -2,6 +2,7 @@ package exhaust
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -79,12 +80,8 @@ func text(b []byte, s string) []byte { return append(append(b, s...), 0) }
 
 // appendAcked writes what was acknowledged, in an order that doesn't depend on when.
 func appendAcked(b []byte, list []ackedRecord) []byte {
-	list = slices.Clone(list)
-	slices.SortFunc(list, func(p, q ackedRecord) int {
-		if p.cluster != q.cluster {
-			return p.cluster - q.cluster
-		}
-		return compareRecords(p.Record, q.Record)
+	list = slices.SortedFunc(slices.Values(list), func(p, q ackedRecord) int {
+		return cmp.Or(p.cluster-q.cluster, compareRecords(p.Record, q.Record))
 	})
 	b = append(b, byte(len(list)))
 	for _, a := range list {

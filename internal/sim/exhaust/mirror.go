@@ -15,7 +15,7 @@ func (x *step) policy(c, i int) mirror.Policy {
 	n := x.s.c[c].nodes[i]
 	return mirror.Policy{
 		ClusterID: clusterIDs[c], TopicID: topicID, Me: n.id, BrokerEpoch: n.epoch,
-		EpochHeadroom: x.w.headroom, Rules: x.w.rules.mirror,
+		Rules: x.w.rules.mirror,
 	}
 }
 

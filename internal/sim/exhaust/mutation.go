@@ -54,8 +54,7 @@ type mutation struct {
 	minISR     int      // 0: 1
 	depth      int      // at which it must be found
 	rules      rules
-	mute       []string // invariants that would notice at once, when the harm is to be seen
-	unreached  string   // why it can't be found here, empty if it can
+	unreached  string // why it can't be found here, empty if it can
 }
 
 // compares are the compares of a transaction.
@@ -294,10 +293,6 @@ func (w *world) narrow(m mutation) {
 		w.left = m.left
 	}
 	w.minISR = m.minISR
-	w.mute = map[string]bool{}
-	for _, invariant := range m.mute {
-		w.mute[invariant] = true
-	}
 }
 
 // Found is what became of one rule that was switched off.

@@ -106,17 +106,13 @@ func Look(s Search) (*Result, error) {
 	w.rules.name = m.name
 	if s.World == "" {
 		w.narrow(m)
-		if s.Depth == 0 {
-			s.Depth = m.depth
-		}
+		s.Depth = cmp.Or(s.Depth, m.depth)
 	}
 	return look(s, w)
 }
 
 func look(s Search, w *world) (*Result, error) {
-	if s.MemoryBytes == 0 {
-		s.MemoryBytes = 3 << 30
-	}
+	s.MemoryBytes = cmp.Or(s.MemoryBytes, 3<<30)
 	first, err := w.first()
 	if err != nil {
 		return nil, err

@@ -44,7 +44,7 @@ type violation struct {
 }
 
 func (x *step) problemf(invariant, format string, args ...any) {
-	if x.problem == nil && !x.w.mute[invariant] {
+	if x.problem == nil {
 		x.problem = &violation{invariant, fmt.Sprintf(format, args...)}
 	}
 }

@@ -1,6 +1,7 @@
 package exhaust
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,13 +19,11 @@ type world struct {
 	// only bounds the steps to the first cluster.
 	only          bool
 	minISR        int
-	promotionStep int32 // 1: the other cluster's next election reaches the promoted epoch
-	headroom      int32
+	promotionStep int32    // 1: the other cluster's next election reaches the promoted epoch
 	prefix        []action // from two fresh clusters, B a mirror of A that has copied nothing
 	left          budgets
 
 	rules rules
-	mute  map[string]bool
 	// exempted is Result.Exempted; nil outside a search.
 	exempted *atomic.Int64
 }
@@ -39,8 +38,6 @@ var (
 	promoted = slices.Concat(mirrored, steps("fail over B", "replicate b2", "write b1", "replicate b2"))
 	// forked: so has A, in the same leader epoch.
 	forked = slices.Concat(promoted, steps("elect a2", "replicate a1", "elect a1", "replicate a2", "write a1", "replicate a2"))
-	// alone: one cluster whose second replica is away.
-	alone = slices.Concat(written, steps("kill a2", "settle ISR A"))
 )
 
 // worlds are where searches may begin.
@@ -77,12 +74,8 @@ func worldNamed(name string) (*world, error) {
 
 // first is the state in which the world's searches begin.
 func (w *world) first() (*state, error) {
-	if w.minISR == 0 {
-		w.minISR = 1
-	}
-	if w.promotionStep == 0 {
-		w.promotionStep = 1
-	}
+	w.minISR = cmp.Or(w.minISR, 1)
+	w.promotionStep = cmp.Or(w.promotionStep, 1)
 	s := &state{}
 	for c := range clusters {
 		s.c[c] = w.fresh(c)

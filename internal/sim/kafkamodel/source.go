@@ -23,10 +23,8 @@ type Source struct {
 	Parts         []*Partition
 	TopicsCreated int // topics made so far
 	tree          *tree
-	Down          map[int]bool // brokers
-	// Past are all topics that were ever made, by id; nodes all batches.
-	Past  map[types.TopicID][]*Partition
-	nodes map[nodeKey]*Batch
+	Down          map[int]bool       // brokers
+	nodes         map[nodeKey]*Batch // all batches
 }
 
 // nodeKey identifies a batch by what anybody can read of it.
@@ -144,7 +142,7 @@ type Options struct {
 func New(k *kernel.Kernel, o Options) *Source {
 	s := &Source{
 		k: k, o: o, ID: "source-cluster", tree: &tree{}, Down: map[int]bool{},
-		Past: map[types.TopicID][]*Partition{}, nodes: map[nodeKey]*Batch{},
+		nodes: map[nodeKey]*Batch{},
 	}
 	s.createTopic()
 	return s
@@ -171,7 +169,6 @@ func (s *Source) createTopic() {
 		s.Parts = append(s.Parts, p)
 		p.electAny(d)
 	}
-	s.Past[s.Topic] = s.Parts
 }
 
 func (p *Partition) who() string { return fmt.Sprintf("source-%d", p.number) }

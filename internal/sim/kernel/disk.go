@@ -41,7 +41,6 @@ var DiskOpNames = map[DiskOp]string{
 type Disk struct {
 	mem  *vfs.Mem
 	Dead bool
-	ops  int
 	// CrashIn is how many changing operations are let through before the
 	// process stops, -1: it isn't to stop.
 	CrashIn int
@@ -63,7 +62,6 @@ func (d *Disk) around(op DiskOp, name string, do func() error) error {
 	if d.Dead {
 		return errDead
 	}
-	d.ops++
 	if d.CrashIn == 0 {
 		d.CrashIn, d.Dead = -1, true
 		d.Crashed(op, name)

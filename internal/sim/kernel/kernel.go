@@ -23,7 +23,6 @@ type Kernel struct {
 	sites   map[string]bool // Buggify sites, whether they are active in this run
 	Buggify bool
 	Failure *Failure
-	stopped bool
 }
 
 // event is something that happens at a moment. Events of one moment happen in
@@ -76,7 +75,7 @@ func (k *Kernel) After(d time.Duration, what string, run func()) {
 // (0: no bound), or a failure. It reports whether it came to the moment.
 func (k *Kernel) RunUntil(end time.Duration, steps int) bool {
 	for len(k.queue) > 0 && k.queue[0].at <= end {
-		if k.Failure != nil || k.stopped || steps > 0 && k.Steps >= steps {
+		if k.Failure != nil || steps > 0 && k.Steps >= steps {
 			return false
 		}
 		e := heap.Pop(&k.queue).(event)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -259,11 +260,8 @@ func (p *Process) timedOut(t *task, wait int) {
 	if p.Dead || t.waits != wait {
 		return
 	}
-	for i, other := range p.parked {
-		if other == t {
-			p.parked = append(p.parked[:i], p.parked[i+1:]...)
-			break
-		}
+	if i := slices.Index(p.parked, t); i >= 0 {
+		p.parked = slices.Delete(p.parked, i, i+1)
 	}
 	t.err = p.fault(t.ctx)
 	t.waits++

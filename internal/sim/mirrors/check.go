@@ -46,7 +46,6 @@ type arbiter struct {
 	committed  map[string]time.Duration
 	ownCommits map[string]*ownCommit
 	writes     int
-	cuts       int
 	// drillWrites is when a record of a drill's partition was last acknowledged.
 	drillWrites map[meta.PartitionID]time.Duration
 }
@@ -151,7 +150,7 @@ type writtenIn struct {
 type siteLog struct {
 	known, lostPower bool
 	unchecked        bool
-	start, end, hw   types.Offset
+	start, end       types.Offset
 	history          *epoch.History
 	seq              []*grain
 	under            *grain            // what lay below the log start when that came to the log end, nil: nobody knows
@@ -206,7 +205,7 @@ func (s *siteJudge) Lost(m *cluster.Machine, power bool) {
 	}
 }
 
-func (s *siteJudge) logOf(m *cluster.Machine, h *cluster.Held) *siteLog {
+func (s *siteJudge) logOf(h *cluster.Held) *siteLog {
 	l := s.logs[h]
 	if l == nil {
 		l = &siteLog{serving: -1, servedIn: -1}
@@ -228,7 +227,7 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 	if !open || v.Offline != nil {
 		return
 	}
-	l := s.logOf(m, h)
+	l := s.logOf(h)
 	unchecked := h.Part.Log().Unchecked()
 	checked := l.unchecked && !unchecked // a repair may have filled gaps below the high watermark
 	l.unchecked = unchecked
@@ -306,7 +305,7 @@ func (s *siteJudge) Acked(m *cluster.Machine, id meta.PartitionID, base types.Of
 	if h == nil || !isOurs(h) {
 		return
 	}
-	l := s.logOf(m, h)
+	l := s.logOf(h)
 	for i := len(l.seq) - 1; i >= 0 && l.seq[i].next > base; i-- {
 		if g := l.seq[i]; g.base == base && bodySum(g.raw) == bodySum(raw) {
 			s.promise(id, g, g.epoch)
@@ -591,7 +590,6 @@ func (s *siteJudge) gone(m *cluster.Machine, h *cluster.Held, l *siteLog, old []
 	if len(cut) == 0 {
 		return
 	}
-	s.a.cuts++
 	s.a.w.k.Note(m.Name, "%s: %d batches went, %v to %v; the log is [%d, %d)", h.Part.Name(), len(cut), cut[0], cut[len(cut)-1], l.start, l.end)
 	s.keepsFollowed(m, h, cut)
 	s.vaulted(m, h, cut)

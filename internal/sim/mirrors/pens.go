@@ -20,9 +20,8 @@ import (
 // another was promoted.
 type pen struct {
 	workload.Producer
-	w    *world
-	home int
-	at   int // the site that it writes to
+	w  *world
+	at int // the site that it writes to
 	// unled counts answers in a row that nobody leads there.
 	unled int
 }
@@ -34,7 +33,7 @@ const unledMost = 50
 
 func newPen(w *world, number, partition int) *pen {
 	home := number % w.o.Sites
-	l := &pen{Producer: workload.NewProducer(w.k, number, partition), w: w, home: home, at: home}
+	l := &pen{Producer: workload.NewProducer(w.k, number, partition), w: w, at: home}
 	l.Producer.Renew, l.Producer.Send = l.renew, l.send
 	return l
 }

@@ -120,7 +120,7 @@ func (p *pipeline) serve(m *cluster.Machine, on connection, window [][]byte, bet
 	}
 	s, held := p.w.siteOf(m.Cluster).judge, m.Held(id)
 	if rec := s.records[id]; errs[0] != nil && errs[1] == nil && held != nil && rec != nil && len(rec.Promotions) > 0 {
-		if !slices.ContainsFunc(s.logOf(m, held).seq, func(g *grain) bool { return workload.SameBatch(window[0], g.raw) }) {
+		if !slices.ContainsFunc(s.logOf(held).seq, func(g *grain) bool { return workload.SameBatch(window[0], g.raw) }) {
 			p.w.check.fail("GapIsLoss", "%s accepts the second batch of %s after it rejected the first: %v", m.Name, p.who(), errs[0])
 		}
 	}
