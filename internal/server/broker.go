@@ -237,9 +237,6 @@ func (b *Broker) Endpoints() []meta.Endpoint { return b.addrs }
 // Image is the newest metadata image, never nil on an open broker.
 func (b *Broker) Image() *meta.Image { return b.session.Image() }
 
-// Store is the metadata store, for read-only views of it.
-func (b *Broker) Store() metastore.Store { return b.store }
-
 // Gatherer is what /metrics serves.
 func (b *Broker) Gatherer() prometheus.Gatherer { return b.metrics.Gatherer() }
 

@@ -96,10 +96,7 @@ func (b *Broker) keptSince(before types.BrokerEpoch) types.BrokerEpoch {
 }
 
 func (b *Broker) httpAddr() string {
-	if b.opts.HTTPAddr != "" {
-		return b.opts.HTTPAddr
-	}
-	return b.cfg.HTTPListener
+	return cmp.Or(b.opts.HTTPAddr, b.cfg.HTTPListener)
 }
 
 // describe returns what a new registration says about this node.

@@ -206,9 +206,6 @@ func (v *Virtual) Groups() *coordinator.Coordinator {
 // Topics changes topics. Its methods block.
 func (v *Virtual) Topics() api.Topics { return v.b.topics }
 
-// Settings are the effective settings of a topic.
-func (v *Virtual) Settings(t *meta.Topic) config.Topic { return v.b.cfg.Topic(t.Record.Configs) }
-
 // virtualBackoffMax bounds the pause after a failed fetch, as replica.fetch.backoff.ms does.
 const virtualBackoffMax = time.Second
 

@@ -16,6 +16,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/member"
 )
@@ -164,9 +165,7 @@ func (s *Server) launchMember(ctx context.Context, fresh bool) error {
 			return err
 		}
 		s.o.Logger.Debug("metadata: another member does not know this one yet; retrying", "err", err)
-		select {
-		case <-time.After(promotePause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, promotePause) != nil {
 			return err
 		}
 		// Nothing was taken in yet, but etcd has made its database.
@@ -222,11 +221,8 @@ func (s *Server) becomeVoter(remote *etcd.Store) {
 	s.store.replace(s.own())
 	s.work.Go(func() {
 		// Calls under way end first; watches then go on with the own member.
-		select {
-		case <-time.After(callsEnd):
-		case <-s.ctx.Done():
-		}
-		_ = remote.Close() // nobody needs it any more
+		_ = clock.Sleep(s.ctx, callsEnd) // ends early with the context
+		_ = remote.Close()               // nobody needs it any more
 	})
 	s.o.Logger.Info("metadata: this node is a voter now", "member", s.place.Name, "took", time.Since(since).Round(time.Millisecond))
 	s.watchMember()
@@ -398,10 +394,7 @@ func (s *Server) awaitMembers(ctx context.Context, remote *etcd.Store) error {
 			told = time.Now()
 			s.o.Logger.Warn("metadata: waiting for the members to respond", "err", s.explain(ctx, err))
 		}
-		select {
-		case <-time.After(promotePause):
-		case <-ctx.Done():
-		}
+		_ = clock.Sleep(ctx, promotePause) // ends early with the context
 	}
 }
 
@@ -534,9 +527,7 @@ func (s *Server) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 		if !errors.Is(err, errLearning) || time.Now().After(until) {
 			return answer, err
 		}
-		select {
-		case <-time.After(promotePause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, promotePause) != nil {
 			return answer, err
 		}
 	}

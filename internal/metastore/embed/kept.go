@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -40,9 +41,7 @@ func (s *Server) hasRun(ctx context.Context) (bool, error) {
 
 func (s *Server) errNotKept(id string) error {
 	folder := filepath.Join(s.o.Dir, etcdFolder)
-	if id == "" {
-		id = unknownMember
-	}
+	id = cmp.Or(id, unknownMember)
 	return fmt.Errorf("metadata directory %s holds nothing, and this node's member had its data there: is the disk mounted? If it is permanently lost, "+
 		"%s", folder, replaceMember(id))
 }

@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
+
+	"tidemark/internal/base/clock"
 )
 
 const (
@@ -22,10 +24,8 @@ const (
 // single member has no port on which an operator could do that.
 func (s *Server) reclaimLoop() {
 	for wait := s.o.reclaimEvery; ; {
-		select {
-		case <-s.ctx.Done():
+		if clock.Sleep(s.ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
 		done := make(chan error, 1)
 		go func() { done <- s.reclaim() }() // a fatal etcd error stops the calling goroutine

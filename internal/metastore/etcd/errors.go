@@ -69,8 +69,7 @@ func sameMessage(err, want error) bool { return rpctypes.ErrorDesc(err) == rpcty
 
 // code is the gRPC code of an error, Unknown if it has none.
 func code(err error) codes.Code {
-	var typed rpctypes.EtcdError
-	if errors.As(err, &typed) {
+	if typed, ok := errors.AsType[rpctypes.EtcdError](err); ok {
 		return typed.Code()
 	}
 	return status.Code(err)

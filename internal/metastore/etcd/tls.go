@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -27,10 +28,7 @@ type TLSFiles struct {
 
 // KeyFile is the file that holds the private key.
 func (f *TLSFiles) KeyFile() string {
-	if f.Key == "" {
-		return f.Cert
-	}
-	return f.Key
+	return cmp.Or(f.Key, f.Cert)
 }
 
 // Config makes a client's configuration. Its errors name the file and what is missing in it.

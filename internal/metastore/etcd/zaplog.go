@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -142,12 +143,8 @@ func isHarmless(message string, fields []zapcore.Field) bool {
 			message += " " + err.Error()
 		}
 	}
-	for _, h := range harmless {
-		if strings.Contains(strings.ToLower(message), strings.ToLower(h)) {
-			return true
-		}
-	}
-	return false
+	message = strings.ToLower(message)
+	return slices.ContainsFunc(harmless, func(h string) bool { return strings.Contains(message, strings.ToLower(h)) })
 }
 
 // isFullDisk reports whether an entry is of a disk, or a quota, that is full. A server ends
@@ -159,12 +156,7 @@ func isFullDisk(message string, fields []zapcore.Field) bool {
 			message += " " + err.Error()
 		}
 	}
-	for _, full := range []string{unix.ENOSPC.Error(), unix.EDQUOT.Error()} {
-		if strings.Contains(message, full) {
-			return true
-		}
-	}
-	return false
+	return strings.Contains(message, unix.ENOSPC.Error()) || strings.Contains(message, unix.EDQUOT.Error())
 }
 
 func attributes(fields []zapcore.Field) []any {

@@ -10,6 +10,7 @@ package compare
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
@@ -90,13 +92,7 @@ func keys(m map[types.TopicPartition]place) func(func(types.TopicPartition) bool
 }
 
 func byName(x, y types.TopicPartition) int {
-	if x.Topic != y.Topic {
-		if x.Topic < y.Topic {
-			return -1
-		}
-		return 1
-	}
-	return int(x.Partition - y.Partition)
+	return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 }
 
 // place is where a partition is led and the id of its topic.
@@ -228,10 +224,8 @@ func withLeader(ctx context.Context, s Side, p *place, ask func(leader int32) er
 		if err == nil || !kerr.IsRetriable(err) || try == leaderTries {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, leaderWait) != nil {
 			return errors.Join(err, ctx.Err())
-		case <-time.After(leaderWait):
 		}
 		layout, lookErr := layoutOf(ctx, s, []string{p.tp.Topic})
 		if lookErr != nil {

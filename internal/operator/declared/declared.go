@@ -138,8 +138,9 @@ func (a *Applier) create(ctx context.Context, log *slog.Logger, spec mirrorconfi
 
 func (a *Applier) alter(ctx context.Context, log *slog.Logger, stored *meta.MirrorRecord, spec mirrorconfig.Spec) error {
 	if differs(stored, spec) {
-		change := mirror.Alteration{Topics: &spec.Topics, Exclude: &spec.Exclude, Groups: &spec.Groups, Settings: alterable(spec.Settings)}
-		for key := range alterable(stored.Settings) {
+		change := mirror.Alteration{Topics: &spec.Topics, Exclude: &spec.Exclude, Groups: &spec.Groups,
+			Settings: mirrorconfig.WithoutStartPosition(spec.Settings)}
+		for key := range mirrorconfig.WithoutStartPosition(stored.Settings) {
 			if _, kept := change.Settings[key]; !kept {
 				change.Unset = append(change.Unset, key)
 			}
@@ -165,17 +166,10 @@ func (a *Applier) alter(ctx context.Context, log *slog.Logger, stored *meta.Mirr
 	return nil
 }
 
-// alterable omits the setting that cannot change after a mirror is created.
-func alterable(settings map[string]string) map[string]string {
-	settings = maps.Clone(settings)
-	delete(settings, config.StartPositionKey)
-	return settings
-}
-
 func differs(stored *meta.MirrorRecord, spec mirrorconfig.Spec) bool {
 	return !slices.Equal(stored.Bootstrap, spec.Bootstrap) || !maps.Equal(stored.ClientConfig, spec.ClientConfig) ||
 		stored.Topics != spec.Topics || stored.Exclude != spec.Exclude || stored.Groups != spec.Groups ||
-		!maps.Equal(alterable(stored.Settings), alterable(spec.Settings))
+		!maps.Equal(mirrorconfig.WithoutStartPosition(stored.Settings), mirrorconfig.WithoutStartPosition(spec.Settings))
 }
 
 func (a *Applier) readDigests() (map[string]string, error) {

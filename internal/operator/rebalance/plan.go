@@ -3,6 +3,7 @@
 package rebalance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -89,9 +90,7 @@ func New(ctx context.Context, adm *kadm.Client, o Options) (*Plan, error) {
 			}
 		}
 	}
-	if o.Factor == 0 {
-		o.Factor = defaultFactor
-	}
+	o.Factor = cmp.Or(o.Factor, defaultFactor)
 	for i, to := range balance.Plan(racks, partitions, o.Factor) {
 		d := details[i]
 		m := Move{Topic: d.Topic, Partition: d.Partition, From: without(d.Replicas, moving[d.Topic][d.Partition].AddingReplicas), To: to}

@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -159,11 +160,7 @@ func (c *groupResetCmd) plan(ctx context.Context, adm *kadm.Client) ([]resetRow,
 	if c.Topic != "" {
 		topics = []string{c.Topic}
 	} else {
-		committed.Each(func(o kadm.OffsetResponse) {
-			if !slices.Contains(topics, o.Topic) {
-				topics = append(topics, o.Topic)
-			}
-		})
+		topics = committed.Partitions().Topics()
 	}
 	if len(topics) == 0 {
 		return nil, fmt.Errorf("group %s has no committed offsets: name a topic with --topic", c.Group)
@@ -196,13 +193,7 @@ func (c *groupResetCmd) plan(ctx context.Context, adm *kadm.Client) ([]resetRow,
 		rows = append(rows, resetRow{Topic: end.Topic, Partition: end.Partition, From: from, To: to})
 	})
 	slices.SortFunc(rows, func(a, b resetRow) int {
-		if a.Topic != b.Topic {
-			if a.Topic < b.Topic {
-				return -1
-			}
-			return 1
-		}
-		return int(a.Partition - b.Partition)
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return rows, errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -196,10 +197,8 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s cmdenv.Streams) erro
 		if time.Now().After(limit) {
 			return fmt.Errorf("%w: broker %d still holds %d partitions; the reassignments continue", cmdenv.ErrUnmet, c.Node, d.Left)
 		}
-		select {
-		case <-time.After(decommissionPoll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, decommissionPoll); err != nil {
+			return err
 		}
 	}
 }

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -223,9 +225,7 @@ func recoverStore(ctx context.Context, store metastore.Store, now types.Millis) 
 		if !errors.Is(err, backup.ErrInUse) || time.Now().After(until) {
 			return sum, err
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, time.Second) != nil {
 			return sum, errors.Join(err, ctx.Err())
 		}
 	}
@@ -255,8 +255,5 @@ func nodeList(nodes []types.BrokerID) string {
 	for i, id := range nodes {
 		words[i] = fmt.Sprint(id)
 	}
-	if len(words) == 0 {
-		return "none"
-	}
-	return strings.Join(words, ", ")
+	return cmp.Or(strings.Join(words, ", "), "none")
 }

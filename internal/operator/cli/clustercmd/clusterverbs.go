@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -91,10 +92,8 @@ func awaitNode(ctx context.Context, progress io.Writer, cl *console.Client, id i
 		if time.Now().After(limit) {
 			return fmt.Errorf("%w: node %d: %s", cmdenv.ErrUnmet, id, now)
 		}
-		select {
-		case <-time.After(addPoll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, addPoll); err != nil {
+			return err
 		}
 	}
 }

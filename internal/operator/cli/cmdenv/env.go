@@ -31,9 +31,6 @@ type Streams struct {
 	Features meta.Features
 }
 
-// DefaultBootstrap is the value of --bootstrap if none is given.
-const DefaultBootstrap = "127.0.0.1:9092"
-
 // Target chooses the node that a command speaks to and how its answer is printed.
 type Target struct {
 	API           string `help:"URL of a node's HTTP API, or several separated by commas, which are tried in order." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`

@@ -43,8 +43,7 @@ func (t Target) Reach(err error) error {
 	if t.CommandConfig == "" && (errors.As(err, &silent) || errors.Is(err, io.EOF)) {
 		return fmt.Errorf("%s: %w; if that listener requires TLS or SASL, pass client properties with --command-config", t.Bootstrap, err)
 	}
-	var dial *net.OpError
-	if errors.As(err, &dial) && dial.Op == "dial" {
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
 		return fmt.Errorf("no response from %s: %w (is the node running? --bootstrap names its Kafka address)", t.Bootstrap, err)
 	}
 	return fmt.Errorf("%s: %w", t.Bootstrap, err)

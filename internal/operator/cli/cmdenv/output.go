@@ -2,6 +2,7 @@ package cmdenv
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -101,8 +102,5 @@ func MillisText(ms int64) string {
 }
 
 func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
+	return cmp.Or(s, "-")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"tidemark/internal/base/clock"
 )
 
 // Pace of progress reports: often where a person watches, rarely where lines pile up.
@@ -79,10 +81,8 @@ func Watch(ctx context.Context, interval time.Duration, f func() (done bool, err
 			return err
 		}
 		took := time.Since(began)
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, max(max(interval, 50*time.Millisecond)-took, min(took, slowPollPauseMax))) != nil {
 			return nil
-		case <-time.After(max(max(interval, 50*time.Millisecond)-took, min(took, slowPollPauseMax))):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
@@ -221,9 +222,7 @@ func retry(ctx context.Context, log *slog.Logger, waiting string, attempt func()
 			logged, reason = time.Now(), err.Error()
 			log.Warn(waiting, "reason", reason)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause) != nil {
 			return fmt.Errorf("%s: %w: %w", waiting, err, ctx.Err())
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -21,11 +22,7 @@ var ErrChanged = errors.New("a write has reached Kafka")
 
 // CheckUnchanged returns nil if a directory still has the logs and the metadata that it was written with.
 func CheckUnchanged(fsys vfs.FS, dir string, ends Ends) error {
-	names := make([]string, 0, len(ends))
-	for name := range ends {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(ends))
 	err := vfs.Each(fsys, len(names), func(i int) error { return checkEnd(fsys, path.Join(dir, names[i]), ends[names[i]]) })
 	if err != nil {
 		return err
