@@ -89,7 +89,7 @@ var mirrorLayers = [][]string{
 		"preview", "rateshare", "holdings", "exposure", "writeload"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder", "drain", "rewind"},
-	{"cutovercopy", "halts", "applications"},
+	{"cutovercopy", "halts", "applications", "guestreplicas"},
 	{"localstate"},
 	{"kafkastate", "following", "passwords"},
 	{"tasks"},

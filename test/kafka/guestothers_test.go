@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
@@ -25,6 +26,7 @@ func TestGuestOthers(t *testing.T) {
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		c := startSharedKafka(t, cluster.Options{Version: v, Brokers: 3, Racks: []string{"a", "b", "c"}})
 		t.Run("new-topics", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).createTopics) })
+		t.Run("last-moment", func(t *testing.T) { newGuestCase(t, c).createAsGuestLeaves() })
 		t.Run("clients", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).runClients) })
 		t.Run("shutdown", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).restartBroker) })
 		t.Run("environment", func(t *testing.T) {
@@ -92,6 +94,19 @@ func (g *guestCase) createTopics(string) {
 			g.t.Fatalf("%s has %v", topic, got)
 		}
 	}
+}
+
+// createAsGuestLeaves places a partition on a guest that then stops at once, in the middle of its return.
+func (g *guestCase) createAsGuestLeaves() {
+	g.diverge([]int32{1, 2})
+	guest, topic := g.startCopy(), g.otherTopic("late")
+	g.create(topic, 1, []int32{int32(types.GuestBroker)})
+	guest.End(syscall.SIGINT)
+	g.awaitReplicas(topic, 1, 3)
+	g.write(g.kafka, topic, 0, 5, "other")
+	g.requireOffline()
+	g.follow()
+	g.requireEqualFiles(g.topic)
 }
 
 // runClients bootstraps applications at the guest, which they would otherwise pick only by chance.

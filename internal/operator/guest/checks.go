@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/protocol/kraft"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
@@ -127,7 +128,7 @@ func (g *Guest) CheckTopics(ctx context.Context, topics []string) error {
 	all, err := g.kafka.Assignments(ctx, nil)
 	var taken []string
 	for tp, at := range all.Partitions {
-		if stateOf(at).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic) {
+		if guestreplicas.StateOf(at).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic) {
 			taken = append(taken, tp.Topic)
 		}
 	}

@@ -124,7 +124,9 @@ func (g *Guest) Run(ctx context.Context) {
 	work.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
-	_ = member.leave(leaving) // the standby unregisters the guest too
+	if member.leave(leaving) == nil { // the standby takes both steps too
+		_ = member.releaseOthers(leaving)
+	}
 	member.controller.Close()
 	steps.controller.Close()
 	g.producers.controller.Close()

@@ -8,8 +8,11 @@ import (
 
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/protocol/kraft"
 	"tidemark/internal/protocol/source"
 )
@@ -24,6 +27,8 @@ type membership struct {
 	// epoch is that of the registration, or 0.
 	epoch       types.BrokerEpoch
 	incarnation [16]byte
+	// mayHaveOthers is set from a registration until the guest has left, and no other topic has a replica on it.
+	mayHaveOthers bool
 }
 
 // registration describes one of the temporary brokers. Its directory stays the same, or Kafka would take its replicas for lost.
@@ -38,6 +43,9 @@ func (g *Guest) registration(id types.BrokerID, incarnation [16]byte) kraft.Regi
 
 func (m *membership) renew(ctx context.Context) (time.Duration, error) {
 	if !m.guest.table.isWanted() {
+		if m.epoch == 0 { // a pause after the unregistration, in which the standby moves the topics that it sees
+			return heartbeatInterval, m.releaseOthers(ctx)
+		}
 		return heartbeatInterval, m.leave(ctx)
 	}
 	if m.epoch == 0 {
@@ -85,6 +93,7 @@ func (m *membership) register(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("the guest cannot register at Kafka: %w", err)
 	}
+	m.mayHaveOthers = true
 	return nil
 }
 
@@ -108,4 +117,21 @@ func (m *membership) leave(ctx context.Context) error {
 	}
 	m.forget()
 	return nil
+}
+
+// releaseOthers moves the partitions of other topics that Kafka has placed on the guest in its last moments. The standby does
+// that only at the end of the return, and only for the topics that its user may describe.
+func (m *membership) releaseOthers(ctx context.Context) error {
+	if !m.mayHaveOthers {
+		return nil
+	}
+	t := m.guest.table
+	isPlanned := func(topic string) bool {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		return t.isPlanned(topic) || kafkaadmin.IsGuestRehearsal(topic)
+	}
+	_, err := guestreplicas.GiveBack(ctx, m.guest.kafka, guestreplicas.Scope{Plan: &meta.Return{}, Skips: isPlanned})
+	m.mayHaveOthers = err != nil
+	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/protocol/source"
 )
 
@@ -28,6 +29,8 @@ type table struct {
 	// brokerEpoch is that of the guest's registration, or 0.
 	brokerEpoch types.BrokerEpoch
 	orders      takeover.Orders
+	// planned has the topics of the last orders that wanted the guest.
+	planned []takeover.TopicOrders
 	// orderedAt is when the standby has last responded.
 	orderedAt time.Time
 	// areCurrent is set if the orders were requested after that registration. Earlier ones may be those of an aborted return.
@@ -122,6 +125,9 @@ func (t *table) takeOrders(sent takeover.Report, orders takeover.Orders) {
 		t.toRegister.raise()
 	}
 	t.orders, t.areCurrent = orders, t.brokerEpoch > 0
+	if !orders.Leave {
+		t.planned = orders.Topics
+	}
 	for _, p := range t.partitions {
 		p.topic = nil
 	}
@@ -169,10 +175,6 @@ func (t *table) add(tp types.TopicPartition, kafkaID types.TopicID) *partition {
 	return p
 }
 
-func stateOf(at source.Leadership) takeover.State {
-	return takeover.State{Leader: at.Leader, Epoch: at.Epoch, Replicas: at.Replicas, ISR: at.InSync}
-}
-
 // observe takes Kafka's metadata, and forgets the replicas that have stopped fetching. It is called with mu held.
 func (t *table) observe(all source.Assignments, now time.Time) {
 	for tp, at := range all.Partitions {
@@ -185,7 +187,7 @@ func (t *table) observe(all source.Assignments, now time.Time) {
 	for tp, p := range t.partitions {
 		at, exists := all.Partitions[tp]
 		if exists && at.TopicID == p.kafkaID {
-			p.Observe(stateOf(at))
+			p.Observe(guestreplicas.StateOf(at))
 		}
 		if p.topic == nil && (!exists || !slices.ContainsFunc(at.Replicas, takeover.IsTemporary)) {
 			delete(t.partitions, tp)
@@ -207,7 +209,7 @@ func (t *table) lacksSettings(topic *takeover.TopicOrders) bool {
 
 // isPlanned reports whether a topic is in the return's plan. It is called with mu held.
 func (t *table) isPlanned(topic string) bool {
-	_, found := slices.BinarySearchFunc(t.orders.Topics, topic, func(o takeover.TopicOrders, name string) int {
+	_, found := slices.BinarySearchFunc(t.planned, topic, func(o takeover.TopicOrders, name string) int {
 		return strings.Compare(o.Name, name)
 	})
 	return found

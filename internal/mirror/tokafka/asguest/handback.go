@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
@@ -43,10 +44,19 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 	return nil, d.checkEnds(ctx)
 }
 
+// giveBack covers all of Kafka's topics for nil.
+func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []string) error {
+	notes, err := guestreplicas.GiveBack(ctx, d.Kafka, guestreplicas.Scope{Plan: plan, Partitions: len(d.Parts), Topics: topics})
+	if topics == nil || plan.Phase == meta.ReturnAborting { // a topic that leaves the plan may be deleted before the end
+		d.Progress.Remarks.Add(notes...)
+	}
+	return err
+}
+
 // awaitHandBack gives a running guest time to put the replicas in the ISR, which spares them an unclean election.
 func (d *Return) awaitHandBack(ctx context.Context) error {
 	fewest, progressAt := 2*len(d.Parts), clock.Now(ctx)
-	for d.isGuestWorking(ctx) && clock.Since(ctx, progressAt) < d.scaled(handBackStall) {
+	for d.isGuestWorking(ctx) && clock.Since(ctx, progressAt) < guestreplicas.Scaled(handBackStall, len(d.Parts)) {
 		at, err := d.Kafka.Assignments(ctx, tasks.TopicsOf(d.Parts))
 		if err != nil {
 			return err
@@ -56,14 +66,14 @@ func (d *Return) awaitHandBack(ctx context.Context) error {
 			if slices.ContainsFunc(l.Replicas, takeover.IsTemporary) {
 				steps++
 			}
-			if stateOf(l).IsTaken() {
+			if guestreplicas.StateOf(l).IsTaken() {
 				steps++
 			}
 		}
 		if steps < fewest {
 			fewest, progressAt = steps, clock.Now(ctx)
 		}
-		if steps == 0 || !host.Sleep(ctx, d.pollPause()) {
+		if steps == 0 || !host.Sleep(ctx, guestreplicas.PollPause(len(d.Parts))) {
 			break
 		}
 	}

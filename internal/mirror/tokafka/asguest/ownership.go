@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/protocol/source"
@@ -54,7 +55,7 @@ func (d *Return) checkNotTakenBack(ctx context.Context) error {
 func twoPrimaries(lost []types.TopicPartition) error {
 	return halts.Errorf(meta.HaltInterference, "somebody has taken %s back from the guest, so there are two primaries, and Kafka "+
 		"may have records that this cluster lacks. Find out which cluster the applications use. Then abort the return with --force, "+
-		"which changes nothing at Kafka and lists what is left to do there", names(lost))
+		"which changes nothing at Kafka and lists what is left to do there", guestreplicas.Names(lost))
 }
 
 // heldTopics names the topics with a partition that only the guest may lead. The return itself gives back those that have been
@@ -86,11 +87,11 @@ func (d *Return) findTakenBack(ctx context.Context) ([]types.TopicPartition, err
 // takenBack ignores metadata that is older than a partition's proof.
 func takenBack(plan *meta.Return, at source.Assignments) (lost []types.TopicPartition) {
 	for tp, l := range at.Partitions {
-		t := planOf(plan, tp)
+		t := guestreplicas.PlanOf(plan, tp)
 		if t == nil || t.KafkaID != l.TopicID {
 			continue
 		}
-		p, isKafkas := t.Partitions[tp.Partition], isLedByKafka(l) || !slices.Contains(l.Replicas, takeover.Guest)
+		p, isKafkas := t.Partitions[tp.Partition], guestreplicas.IsLedByKafka(l) || !slices.Contains(l.Replicas, takeover.Guest)
 		if isHeld(p) && l.Epoch >= p.ProvedIn && isKafkas {
 			lost = append(lost, tp)
 		}
@@ -103,9 +104,9 @@ func takenBack(plan *meta.Return, at source.Assignments) (lost []types.TopicPart
 func guestsPartitions(plan *meta.Return, at source.Assignments) (hasOwn bool, foreign []types.TopicPartition) {
 	for tp, l := range at.Partitions {
 		switch {
-		case planOf(plan, tp) != nil:
+		case guestreplicas.PlanOf(plan, tp) != nil:
 			hasOwn = hasOwn || slices.ContainsFunc(l.Replicas, takeover.IsTemporary)
-		case stateOf(l).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic):
+		case guestreplicas.StateOf(l).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic):
 			foreign = append(foreign, tp)
 		}
 	}
@@ -120,7 +121,8 @@ func (d *Return) checkNoOtherReturn(ctx context.Context) error {
 	}
 	at, err := d.Kafka.Assignments(ctx, nil)
 	if _, foreign := guestsPartitions(d.Mirror.Return, at); len(foreign) > 0 {
-		return halts.Outdatedf("the guest of another return has taken %s at Kafka; finish or abort that return first", names(foreign))
+		return halts.Outdatedf("the guest of another return has taken %s at Kafka; finish or abort that return first",
+			guestreplicas.Names(foreign))
 	}
 	return err
 }

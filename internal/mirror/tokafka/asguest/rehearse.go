@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkaadmin/guestreplicas"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -79,7 +80,7 @@ func (d *Return) rehearseTakeover(ctx context.Context) error {
 // hasTakeoverBegun ignores a new partition that Kafka has only placed on the guest.
 func hasTakeoverBegun(at source.Assignments) bool {
 	for _, l := range at.Partitions {
-		if l.Epoch > 0 && l.Leader == takeover.Guest || stateOf(l).IsTaken() {
+		if l.Epoch > 0 && l.Leader == takeover.Guest || guestreplicas.StateOf(l).IsTaken() {
 			return true
 		}
 	}
@@ -138,7 +139,8 @@ func (d *Return) takeAndHandBack(ctx context.Context, topic takeover.TopicOrders
 		var sum tally
 		for _, p := range parts {
 			l := at.Partitions[p.TopicPartition]
-			isBack := l.Epoch > proofs[p.TopicPartition].Epoch && isLedByKafka(l) && !stateOf(l).Has(takeover.Guest)
+			isKafkas := guestreplicas.IsLedByKafka(l) && !slices.Contains(l.Replicas, takeover.Guest)
+			isBack := l.Epoch > proofs[p.TopicPartition].Epoch && isKafkas
 			sum.add(p.TopicPartition, isBack, r.topic(topic.Name, topic.KafkaID).Obstacles[p.Partition])
 		}
 		v := sum.verdict()

@@ -1,4 +1,4 @@
-package asguest
+package guestreplicas
 
 import (
 	"cmp"
@@ -25,12 +25,14 @@ const (
 	timePerPartition, pausePerPartition = time.Millisecond, 25 * time.Microsecond
 )
 
-func (d *Return) scaled(wait time.Duration) time.Duration {
-	return wait + time.Duration(len(d.Parts))*timePerPartition
+// Scaled lengthens a wait for Kafka's metadata by the number of partitions that change.
+func Scaled(wait time.Duration, partitions int) time.Duration {
+	return wait + time.Duration(partitions)*timePerPartition
 }
 
-func (d *Return) pollPause() time.Duration {
-	return metadataPoll + time.Duration(len(d.Parts))*pausePerPartition
+// PollPause is the time between two reads of that metadata.
+func PollPause(partitions int) time.Duration {
+	return metadataPoll + time.Duration(partitions)*pausePerPartition
 }
 
 // placement is what Kafka says of its partitions at one time. The moves come from the controller, and the rest from a broker,
@@ -42,7 +44,7 @@ type placement struct {
 
 // release takes the temporary brokers out of Kafka's partitions. Each pass follows from the metadata, so it can be repeated.
 type release struct {
-	plan     *meta.Return
+	Scope
 	previous placement
 	// reassigned has the partitions whose reassignment Kafka has accepted, and elected those that have had a preferred election.
 	reassigned, elected map[types.TopicPartition]bool
@@ -61,41 +63,55 @@ type pass struct {
 	leaderless, undecided, joining, absent []types.TopicPartition
 	// foreign are those that another return has taken.
 	foreign []types.TopicPartition
+	// listsGuest is set if the broker has not seen the guest leave, and so may lack the last topics that were placed on it.
+	listsGuest bool
 }
 
-func newRelease(plan *meta.Return) *release {
+func (p pass) isLast() bool {
+	return !p.listsGuest && len(p.leaderless)+len(p.undecided)+len(p.joining)+len(p.reassign)+len(p.unclean) == 0
+}
+
+func newRelease(s Scope) *release {
 	return &release{
-		plan: plan, reassigned: map[types.TopicPartition]bool{}, elected: map[types.TopicPartition]bool{},
+		Scope: s, reassigned: map[types.TopicPartition]bool{}, elected: map[types.TopicPartition]bool{},
 		rejected: map[types.TopicPartition]error{}, short: map[types.TopicPartition]bool{},
 	}
 }
 
-// giveBack returns once Kafka's own brokers lead the planned partitions, and every partition is rid of the temporary brokers or
-// will be. It covers all of Kafka's topics for nil.
-func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []string) error {
-	r := newRelease(plan)
+// Scope says which partitions are given back.
+type Scope struct {
+	Plan *meta.Return
+	// Partitions counts those that are expected to change.
+	Partitions int
+	// Topics is nil for all of Kafka's, once the guest has been unregistered.
+	Topics []string
+	// Skips may name topics that are left as they are.
+	Skips func(topic string) bool
+}
+
+// GiveBack returns once Kafka's own brokers lead the planned partitions, and every partition is rid of the temporary brokers or
+// will be. The notes name those that need the operator.
+func GiveBack(ctx context.Context, kafka source.Writer, s Scope) (notes []string, _ error) {
+	r := newRelease(s)
 	for began := clock.Now(ctx); ; {
-		at, err := readPlacement(ctx, d.Kafka, topics)
+		at, err := readPlacement(ctx, kafka, s.Topics)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		p := r.next(at)
-		if err := r.send(ctx, d.Kafka, p); err != nil {
-			return err
+		if err := r.send(ctx, kafka, p); err != nil {
+			return nil, err
 		}
-		isLate := clock.Since(ctx, began) > d.scaled(giveBackTime)
+		isLate := clock.Since(ctx, began) > Scaled(giveBackTime, s.Partitions)
 		switch {
 		case isLate && len(p.leaderless) > 0:
-			return fmt.Errorf("none of Kafka's brokers leads %s yet; check that their replicas are running", names(p.leaderless))
+			return nil, fmt.Errorf("none of Kafka's brokers leads %s yet; check that their replicas are running", Names(p.leaderless))
 		case isLate && len(p.undecided) > 0:
-			return fmt.Errorf("%s are still being reassigned at Kafka", names(p.undecided))
-		case isLate || len(p.leaderless)+len(p.undecided)+len(p.joining)+len(p.reassign)+len(p.unclean) == 0:
-			if topics == nil || plan.Phase == meta.ReturnAborting { // a topic that leaves the plan may be deleted before the end
-				d.Progress.Remarks.Add(r.notes(p)...)
-			}
-			return nil
-		case !host.Sleep(ctx, d.pollPause()):
-			return ctx.Err()
+			return nil, fmt.Errorf("%s are still being reassigned at Kafka", Names(p.undecided))
+		case isLate || p.isLast():
+			return r.notes(p), nil
+		case !host.Sleep(ctx, PollPause(s.Partitions)):
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -110,14 +126,21 @@ func readPlacement(ctx context.Context, kafka source.Writer, topics []string) (a
 
 func (r *release) next(at placement) (p pass) {
 	running := runningBrokers(at.Assignments)
+	p.listsGuest = r.Topics == nil && len(running) < len(at.Brokers)
+	if p.listsGuest && r.Skips != nil { // it may be a later guest, which moves these partitions itself
+		return p
+	}
 	var assignments [][]types.BrokerID
 	for _, l := range at.Partitions {
 		assignments = append(assignments, l.Replicas)
 	}
 	brokers := takeover.WithStopped(running, assignments)
 	for _, tp := range slices.SortedFunc(maps.Keys(at.Partitions), host.ComparePartitions) {
-		l, t := at.Partitions[tp], planOf(r.plan, tp)
-		if t == nil && stateOf(l).IsTaken() {
+		l, t := at.Partitions[tp], PlanOf(r.Plan, tp)
+		if r.Skips != nil && r.Skips(tp.Topic) {
+			continue
+		}
+		if t == nil && StateOf(l).IsTaken() {
 			p.foreign = append(p.foreign, tp)
 			continue
 		}
@@ -136,8 +159,8 @@ func (r *release) next(at placement) (p pass) {
 	return p
 }
 
-// planOf returns the plan of a partition's topic, or nil if the partition is not returned.
-func planOf(plan *meta.Return, tp types.TopicPartition) *meta.ReturnTopic {
+// PlanOf returns the plan of a partition's topic, or nil if the partition is not returned.
+func PlanOf(plan *meta.Return, tp types.TopicPartition) *meta.ReturnTopic {
 	if t := plan.Topic(tp.Topic); t != nil && int(tp.Partition) < len(t.Partitions) {
 		return t
 	}
@@ -153,11 +176,11 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 	l := at.Partitions[tp]
 	own, isDown := takeover.Real(l.Replicas), isStoppedIn(running)
 	// Kafka rejects the election while the guest leads. With a single replica, it cannot lose another topic's records.
-	isOrphan := !isLedByKafka(l) && len(takeover.Real(l.InSync)) == 0 && (t != nil || len(own) == 1)
+	isOrphan := !IsLedByKafka(l) && len(takeover.Real(l.InSync)) == 0 && (t != nil || len(own) == 1)
 	if isOrphan && slices.ContainsFunc(own, func(id types.BrokerID) bool { return !isDown(id) }) {
 		p.unclean = append(p.unclean, tp)
 	}
-	if t != nil && !isLedByKafka(l) {
+	if t != nil && !IsLedByKafka(l) {
 		p.leaderless = append(p.leaderless, tp)
 	}
 	reassign := func(replicas []types.BrokerID) {
@@ -173,7 +196,7 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 		reassign(nil)
 	case isLeaving && slices.ContainsFunc(takeover.Real(staying), isDown):
 		p.absent = append(p.absent, tp)
-	case isLeaving && isLedByKafka(l) && !slices.ContainsFunc(slices.Concat(staying, move.Adding), isOutOfSync):
+	case isLeaving && IsLedByKafka(l) && !slices.ContainsFunc(slices.Concat(staying, move.Adding), isOutOfSync):
 		reassign(staying) // an unclean election does not complete a reassignment, and no replica is left to join the ISR
 	case isLeaving && len(own) == 0: // the broker does not show the new replica yet, which needs an election
 		p.undecided = append(p.undecided, tp)
@@ -227,17 +250,17 @@ func (r *release) record(p pass, rejected map[types.TopicPartition]error) {
 func (r *release) notes(last pass) (lines []string) {
 	if len(last.absent) > 0 {
 		lines = append(lines, fmt.Sprintf("Broker %d stays among the replicas of %s at Kafka until their other brokers are running again.",
-			takeover.Guest, names(last.absent)))
+			takeover.Guest, Names(last.absent)))
 	}
 	if len(last.foreign) > 0 {
 		lines = append(lines, fmt.Sprintf("The guest of another return has taken %s at Kafka, which this one leaves as they are.",
-			names(last.foreign)))
+			Names(last.foreign)))
 	}
 	short := slices.SortedFunc(maps.Keys(r.short), host.ComparePartitions)
 	short = slices.DeleteFunc(short, func(tp types.TopicPartition) bool { return !r.short[tp] })
 	if len(short) > 0 {
 		lines = append(lines, fmt.Sprintf("Add a replica to %s with kafka-reassign-partitions.sh. "+
-			"Kafka had placed one on the guest, and has no other broker for it.", names(short)))
+			"Kafka had placed one on the guest, and has no other broker for it.", Names(short)))
 	}
 	var cause error
 	rejected := slices.SortedFunc(maps.Keys(r.rejected), host.ComparePartitions)
@@ -246,12 +269,13 @@ func (r *release) notes(last pass) (lines []string) {
 	}
 	if cause != nil {
 		lines = append(lines, fmt.Sprintf("Remove the brokers %d and %d from the replicas of %s with kafka-reassign-partitions.sh. "+
-			"Kafka has rejected that: %v.", takeover.Guest, takeover.Spare, names(rejected), cause))
+			"Kafka has rejected that: %v.", takeover.Guest, takeover.Spare, Names(rejected), cause))
 	}
 	return lines
 }
 
-func names(partitions []types.TopicPartition) string {
+// Names lists partitions in a sentence.
+func Names(partitions []types.TopicPartition) string {
 	list := make([]string, len(partitions))
 	for i, tp := range partitions {
 		list[i] = tp.String()

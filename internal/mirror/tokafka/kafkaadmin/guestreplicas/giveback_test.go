@@ -1,7 +1,6 @@
-package asguest
+package guestreplicas
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -53,7 +52,7 @@ func TestReleaseSteps(t *testing.T) {
 		if move != nil {
 			at.moves[tp] = *move
 		}
-		r := newRelease(testPlan())
+		r := newRelease(Scope{Plan: testPlan()})
 		for i, want := range want { // the metadata stays the same, as that of a broker which is behind
 			p := r.next(at)
 			if got := describe(p); got != want {
@@ -105,20 +104,27 @@ func TestIsPlaced(t *testing.T) {
 	f(ids{guest, 1, 2}, ids{1, 2}, true)
 }
 
-func TestCheckBounds(t *testing.T) {
-	f := func(b *source.Bounds, fails, isIncomplete bool) {
-		t.Helper()
-		plan := meta.ReturnPartition{Begin: 2, KafkaStart: 4, Verified: 10}
-		if err := checkBounds(types.TopicPartition{}, b, plan); (err != nil) != fails || errors.Is(err, errIncomplete) != isIncomplete {
-			t.Errorf("%+v: got %v", b, err)
+func TestABrokerThatListsTheGuestMayLackItsNewestTopics(t *testing.T) {
+	var at placement
+	at.Brokers = []source.Broker{{ID: 1}, {ID: guest}}
+	if newRelease(Scope{Plan: testPlan()}).next(at).isLast() {
+		t.Error("the release ends on metadata from before the guest has left")
+	}
+	if !newRelease(Scope{Plan: testPlan(), Topics: []string{"old"}}).next(at).isLast() {
+		t.Error("the release of one topic waits for a guest that stays")
+	}
+}
+
+func TestAGuestThatHasLeftMovesOnlyOtherTopics(t *testing.T) {
+	var at placement
+	onGuest := source.Leadership{Leader: nobody, Epoch: 1, Replicas: ids{guest}}
+	at.Partitions = map[types.TopicPartition]source.Leadership{{Topic: "old"}: onGuest, {Topic: "other"}: onGuest}
+	for want, brokers := range map[string][]source.Broker{"[1];": {{ID: 1}}, "": {{ID: 1}, {ID: guest}}} {
+		at.Brokers = brokers
+		r := newRelease(Scope{Plan: &meta.Return{}, Skips: func(topic string) bool { return topic == "old" }})
+		r.next(at)
+		if got := describe(r.next(at)); got != want {
+			t.Errorf("with the brokers %v: got %q, want %q", brokers, got, want)
 		}
 	}
-	f(&source.Bounds{End: 10, High: 10, Stable: 10}, false, false)
-	f(&source.Bounds{End: 10, High: 9, Stable: 9}, true, false)
-	f(&source.Bounds{Err: source.ErrGuest}, true, false)
-	f(&source.Bounds{End: 9, High: 9, Stable: 9}, true, true)
-	f(&source.Bounds{End: 10, High: 10, Stable: 3}, true, true)
-	f(&source.Bounds{Start: 4, End: 10, High: 10, Stable: 10}, true, true)
-	f(&source.Bounds{Start: 6, End: 10, High: 10, Stable: 10}, false, false)
-	f(nil, true, true)
 }
