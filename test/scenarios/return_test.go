@@ -229,6 +229,9 @@ func (r *returning) followAdvice(chosen map[string]string) bool {
 			r.user = operatorUser
 		}
 	}
+	if mentions(r.plan.Blockers, "cannot abort hanging transactions", "CLUSTER_ACTION") { // an aborted guest has left one open
+		r.user = operatorUser
+	}
 	return r.user != user || !maps.Equal(before, chosen)
 }
 

@@ -184,3 +184,40 @@ func TestAnAmendmentKeepsAGuestsPartitionsAndSettings(t *testing.T) {
 		t.Errorf("%+v", topic)
 	}
 }
+
+// afterAbortedGuest makes the site's topic one that a guest has truncated.
+func (s *site) afterAbortedGuest(p meta.ReturnPartition) {
+	p.ProvedIn = 5
+	s.Mirror.Earlier = []meta.ReturnTopic{{Name: "t", KafkaID: s.Kafka.Topics["t"].ID, Partitions: []meta.ReturnPartition{p}}}
+}
+
+func TestATransactionThatAGuestHasLeftOpenNeedsNoCoordinator(t *testing.T) {
+	for name, c := range map[string]struct {
+		survey          writeback.Survey
+		isGuest, wasFed bool
+		blocker         string
+		aborts          int
+	}{
+		"another guest":    {survey: identical, isGuest: true, wasFed: true},
+		"a client":         {survey: identical, wasFed: true, aborts: 1},
+		"no earlier guest": {survey: identical, isGuest: true, blocker: "open transactions"},
+		"written to since": {survey: diverged, isGuest: true, wasFed: true, blocker: "open transactions"},
+	} {
+		c.survey.Undecided = true
+		s := newGuestSite(c.survey)
+		s.request.Guest, s.Kafka.TakesMarkers = c.isGuest, true
+		if c.wasFed {
+			s.afterAbortedGuest(meta.ReturnPartition{Begin: 40, End: 40, Verified: 50})
+		}
+		open := OpenTransaction{IsUnproven: true, HangingTransaction: returnapi.HangingTransaction{Topic: "t", FirstOffset: 45}}
+		s.Known.Open.Set(OpenQuestion{Topics: []string{"t"}}, Open{Items: []OpenTransaction{open}})
+		if !c.isGuest {
+			s.request.Append = []string{"t"}
+		}
+		result := s.plan()
+		expectBlocker(t, name, result.Preview.Blockers, c.blocker)
+		if c.blocker == "" && len(result.Return.Hanging) != c.aborts {
+			t.Errorf("%s: the plan aborts %+v", name, result.Return.Hanging)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
 
@@ -70,9 +71,13 @@ func planOpen(p *Planning, t OpenTransaction) (mayEnd bool) {
 	if !d.Kafka.TakesMarkers {
 		obstacle = d.Lacks(acl.ClusterAction, "the cluster")
 	}
+	isCopied := p.isCopiedByGuest(t)
+	t.IsUnproven = t.IsUnproven && !isCopied
 	switch {
 	case t.IsAlive:
 		return true
+	case isCopied && d.way().Truncates: // its marker comes with the records
+		return false
 	case planrecord.Has(p.Request.Rebuild, t.Topic) && (!t.IsUnproven || overdue):
 		shown.Action, shown.Command = returnapi.HangingDeleted, ""
 		d.Notes.AddFor(Loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
@@ -99,6 +104,16 @@ func planOpen(p *Planning, t OpenTransaction) (mayEnd bool) {
 	}
 	p.Shown.Hanging = append(p.Shown.Hanging, shown)
 	return shown.Action == returnapi.HangingUnproven
+}
+
+// isCopiedByGuest reports whether the guest of an aborted return has left a transaction open. That return has waited for those
+// of Kafka's coordinators, and nobody has written since, so only this cluster knows the transaction.
+func (p *Planning) isCopiedByGuest(t OpenTransaction) bool {
+	planned := p.TopicDraft(t.Topic)
+	if planned == nil || int(t.Partition) >= len(planned.Surveys) {
+		return false
+	}
+	return writeback.WasFed(planned.Earlier, t.Partition) && !HasTail(planned.Target.Surveys[t.Partition])
 }
 
 // planAbort has the return abort a transaction, adds the marker to the partition's survey, and returns the finding.

@@ -225,6 +225,11 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 // IsUnfed reports whether a partition was planned for a guest, which has given Kafka none of its records.
 func IsUnfed(p meta.ReturnPartition) bool { return p.Assignment != nil && p.ProvedIn == 0 }
 
+// WasFed reports whether a guest has truncated all replicas of a partition in an aborted return. earlier may be nil.
+func WasFed(earlier *meta.ReturnTopic, partition int32) bool {
+	return earlier != nil && int(partition) < len(earlier.Partitions) && earlier.Partitions[partition].ProvedIn > 0
+}
+
 // keepEarlierCopies gives a topic's unfed partitions the plans of the aborted return before it, whose records may be there.
 func keepEarlierCopies(t *meta.ReturnTopic, earlier []meta.ReturnTopic) {
 	i := slices.IndexFunc(earlier, func(e meta.ReturnTopic) bool { return e.Name == t.Name && e.KafkaID == t.KafkaID })

@@ -197,9 +197,10 @@ func sameCoordinators(before, after *source.Metadata) bool {
 
 // Abort writes one abort marker for each of the transactions that is still open, right after it
 // has proven again that it hangs. It is safe to repeat, and needs ClusterAction on the cluster.
-func Abort(ctx context.Context, k Kafka, confirmed []meta.HangingTransaction) error {
+// For those in copied, which a guest has brought to Kafka, it is enough that no coordinator lists them.
+func Abort(ctx context.Context, k Kafka, confirmed, copied []meta.HangingTransaction) error {
 	for some := range slices.Chunk(confirmed, abortsPerProof) {
-		markers, err := prove(ctx, k, some)
+		markers, err := prove(ctx, k, some, copied)
 		if err != nil {
 			return err
 		}
@@ -226,7 +227,7 @@ type destination struct {
 }
 
 // prove returns the markers for those of some transactions that are still open, and fails unless all of those hang.
-func prove(ctx context.Context, k Kafka, wanted []meta.HangingTransaction) (map[destination][]batch.Marker, error) {
+func prove(ctx context.Context, k Kafka, wanted, copied []meta.HangingTransaction) (map[destination][]batch.Marker, error) {
 	var topics []string
 	selected := map[types.TopicPartition]bool{}
 	for _, want := range wanted {
@@ -248,7 +249,8 @@ func prove(ctx context.Context, k Kafka, wanted []meta.HangingTransaction) (map[
 			continue
 		}
 		t := open[at]
-		if t.Verdict != Hanging || t.Epoch != want.Epoch {
+		hangs := t.Verdict == Hanging || t.Verdict == Unproven && slices.Contains(copied, want)
+		if !hangs || t.Epoch != want.Epoch {
 			return nil, fmt.Errorf("cannot abort the transaction at offset %d of %s: %w", want.FirstOffset, tp, ErrNotHanging)
 		}
 		to := destination{tp, t.leader}

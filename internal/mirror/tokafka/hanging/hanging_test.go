@@ -88,17 +88,22 @@ func abortOnlyProven(t *testing.T) {
 		if c.want != Hanging {
 			wantMarkers, wantErr = nil, ErrNotHanging
 		}
+		confirmed := []meta.HangingTransaction{found[0].Identity()}
 		for range 2 {
-			if err := Abort(t.Context(), k, []meta.HangingTransaction{found[0].Identity()}); !errors.Is(err, wantErr) || !slices.Equal(k.markers, wantMarkers) {
+			if err := Abort(t.Context(), k, confirmed, nil); !errors.Is(err, wantErr) || !slices.Equal(k.markers, wantMarkers) {
 				t.Errorf("%s: the abort wrote %+v and returned %v", name, k.markers, err)
 			}
+		}
+		if err := Abort(t.Context(), k, confirmed, confirmed); (err != nil) != (c.want == Alive) || (len(k.markers) == 0) != (err != nil) {
+			t.Errorf("%s: the abort of a copied transaction wrote %+v and returned %v", name, k.markers, err)
 		}
 	}
 }
 
 func TestALaterTransactionOfTheProducerStays(t *testing.T) {
 	k := &fakeKafka{open: []source.PartitionTransaction{{TopicPartition: types.TopicPartition{Topic: "t"}, Producer: 7, FirstOffset: 12}}}
-	if err := Abort(t.Context(), k, []meta.HangingTransaction{{Topic: "t", Producer: 7, FirstOffset: 10}}); err != nil || len(k.markers) > 0 {
+	earlier := []meta.HangingTransaction{{Topic: "t", Producer: 7, FirstOffset: 10}}
+	if err := Abort(t.Context(), k, earlier, nil); err != nil || len(k.markers) > 0 {
 		t.Errorf("the abort wrote %+v and returned %v", k.markers, err)
 	}
 }
@@ -137,7 +142,7 @@ func TestManyTransactionsShareTheirRoundTrips(t *testing.T) {
 			confirmed = append(confirmed, Transaction{PartitionTransaction: open}.Identity())
 		}
 		began := time.Now()
-		err := Abort(t.Context(), k, confirmed)
+		err := Abort(t.Context(), k, confirmed, nil)
 		if err != nil || k.written.Load() != 200 || time.Since(began) > 20*time.Second {
 			t.Errorf("%d markers in %s: %v", k.written.Load(), time.Since(began), err)
 		}

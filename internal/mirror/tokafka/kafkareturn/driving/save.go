@@ -93,7 +93,13 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.
 func (d *returnDriver) abortHanging(ctx context.Context) error {
-	err := hanging.Abort(ctx, d.Kafka, d.Ret.Hanging)
+	aborted := meta.Return{Topics: d.Ret.Earlier}
+	copied := keep(d.Ret.Hanging, func(h meta.HangingTransaction) bool {
+		t := d.Ret.Topic(h.Topic)
+		isPlanned := t != nil && int(h.Partition) < len(t.Partitions)
+		return isPlanned && writeback.WasFed(aborted.Topic(h.Topic), h.Partition) && h.FirstOffset < t.Partitions[h.Partition].Tail
+	})
+	err := hanging.Abort(ctx, d.Kafka, d.Ret.Hanging, copied)
 	if errors.Is(err, hanging.ErrNotHanging) {
 		return halts.Outdatedf("%w; stop its producer, abort this return and preview a new one", err)
 	}
