@@ -134,6 +134,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 	if cov.SourceDeleted = p.Kept; p.Kept {
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 	}
+	copied = copied || core.HasJustFollowed(rec)
 	p.Loss = status.LossNow(&p, copied, seenAt, c.CompleteAt(p.End, seen), m.env.Node.Now()).Covering(cov)
 	if reason, _ := core.ReasonOf(p.Reason); reason == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.OfRecreatedTopic()

@@ -50,6 +50,7 @@ func TestGuestEdges(t *testing.T) {
 		t.Run("taken-back", func(t *testing.T) { newGuestCase(t, c).takenBack() })
 		t.Run("log-start", func(t *testing.T) { newGuestCase(t, c).logStartComesBack() })
 		t.Run("stopped-broker", func(t *testing.T) { newGuestCase(t, c).brokerIsStopped() })
+		t.Run("failover-at-once", func(t *testing.T) { newGuestCase(t, c).failOverAtOnce() })
 		t.Run("wide-gap", func(t *testing.T) { newGuestCase(t, c).wideGap() })
 	})
 }
@@ -210,6 +211,26 @@ func (g *guestCase) takenBack() {
 		}
 		return nil
 	})
+}
+
+// failOverAtOnce does not wait for the mirror's first fetch of a kept log and of one that has got Kafka's topic id.
+func (g *guestCase) failOverAtOnce() {
+	g.diverge([]int32{1, 2})
+	created := g.name + ".new"
+	_, err := g.admin(g.here).CreateTopic(g.ctx, 3, 1, nil, created)
+	must.NoError(g.t, err)
+	g.write(g.here, created, 2, 5, "stay")
+	guest := g.startGuest()
+	await.NoErrorEvery(g.t, time.Millisecond, 2*time.Minute, "the return is done", func() error {
+		if guest.Running() && !strings.Contains(guest.Output(), "done:") {
+			return errors.New(guest.LastLine())
+		}
+		return nil
+	})
+	g.mirror("failover", "--yes")
+	if got := g.read(g.here, created); len(got) == 0 {
+		g.t.Errorf("%s is empty", created)
+	}
 }
 
 // logStartComesBack crashes the preferred leader between a truncation below its log start and its next checkpoint.

@@ -21,3 +21,9 @@ func knownList(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeli
 	last, _ := own.LastEpoch()
 	return rec.Timelines.FollowedBy(s.ClusterID, sourceTopic(s, pol), last, own.LogEnd)
 }
+
+// HasJustFollowed reports whether a mirror has yet to fetch from a Kafka that has followed its log. Unlike another new mirror,
+// it is known to lack only what lies beyond its end.
+func HasJustFollowed(rec *meta.PartitionRecord) bool {
+	return rec.IsMirror() && rec.Timelines.EndsFollowed() && len(rec.Mirror.Before) == len(rec.Timelines)-1
+}

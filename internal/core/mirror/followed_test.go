@@ -30,10 +30,19 @@ func TestFollowedLogIsKept(t *testing.T) {
 		if got := listFor(&adopted, pol, kafka, own); !got.Equal(adopted.Timelines) {
 			t.Errorf("%v: the next session sees %v", list, got)
 		}
+		made, err := promotionRecord(&adopted, PromoteRequest{Own: own}, storedFacts(adopted.Mirror, nil))
+		if _, _, isKnown := Missing(made); err != nil || !isKnown {
+			t.Errorf("%v: a failover before the first fetch does not know its loss: %+v, %v", list, made, err)
+		}
 		again := adopted.Clone()
 		again.Timelines, _ = again.Timelines.Extend(timeline.Entry{ID: "second", FirstEpoch: 80, FirstOffset: 30})
 		if got := listAtStart(&again, pol, kafka, own); !got.Equal(adopted.Timelines) || len(again.Timelines.SinceKafka()) != 2 {
 			t.Errorf("%v: a rollback of a second failover sees %v", list, got)
+		}
+
+		again.Mirror.Before, again.Timelines = again.Timelines, adopted.Timelines
+		if HasJustFollowed(&again) {
+			t.Errorf("%v: that rollback counts as complete before its first fetch", list)
 		}
 
 		reopened, _ := Reopen(&rec, "return")

@@ -23,6 +23,12 @@ func (l List) FollowedBy(clusterID string, topic types.TopicID, lastEpoch types.
 	return append(slices.Clip(l), Entry{ID: fmt.Sprint(followedID(clusterID, topic), first), FirstEpoch: first, FirstOffset: end})
 }
 
+// EndsFollowed reports whether the last entry is one that FollowedBy has made.
+func (l List) EndsFollowed() bool {
+	last, _ := l.Last()
+	return strings.HasPrefix(last.ID, followedPrefix)
+}
+
 // OfKafka returns the list of a source that reports none. That is l up to the last entry that FollowedBy has made for the
 // source, and otherwise the source's Root.
 func (l List) OfKafka(clusterID string, topic types.TopicID) List {

@@ -45,5 +45,5 @@ func (s *Service) Continue(ctx context.Context, mirror string, topics []string) 
 // the logs before it fetches, as after a restart.
 func (f *forking) makeMirror(rec *meta.PartitionRecord) {
 	rec.Writable, rec.Promotions, rec.LeaderEpoch = false, nil, f.request.Epoch
-	rec.Mirror.State, rec.Mirror.SourceEpochMax = meta.MirrorLogAlignment, f.request.LastEpoch
+	rec.Mirror.State, rec.Mirror.SourceEpochMax, rec.Mirror.Copied = meta.MirrorLogAlignment, f.request.LastEpoch, true
 }
