@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/testkit/authtest"
@@ -71,6 +72,7 @@ func (g *guestCase) requireOnlyBrokersFetch(secured cluster.Secured, address str
 	}
 	if secured.Protocol != "SSL" {
 		g.requireNoOffsetsMidLogin(secured, address)
+		g.requireOldHandshake(secured, address)
 	}
 }
 
@@ -86,6 +88,21 @@ func (g *guestCase) requireNoOffsetsMidLogin(secured cluster.Secured, address st
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: g.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}}
 	if resp, err := req.RequestWith(g.ctx, conn); err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0 {
 		g.t.Errorf("a client that has not logged in gets %+v", resp)
+	}
+}
+
+// requireOldHandshake logs in with version 0 of SaslHandshake, after which the SASL messages have no Kafka header.
+func (g *guestCase) requireOldHandshake(secured cluster.Secured, address string) {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(secured.CA.Cert)
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.SASLHandshake.Int16(), 0)
+	for password, isRight := range map[string]bool{"app-secret": true, "wrong": false} {
+		login := kgo.SASL(scram.Auth{User: "app", Pass: password}.AsSha512Mechanism())
+		conn := client(g.t, address, kgo.DialTLSConfig(config), kgo.MaxVersions(versions), login).SeedBrokers()[0]
+		if _, err := kmsg.NewPtrListGroupsRequest().RequestWith(g.ctx, conn); (err == nil) != isRight {
+			g.t.Errorf("with the password %s and the old handshake: %v", password, err)
+		}
 	}
 }
 

@@ -59,6 +59,9 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 	case wire.KeyApiVersions:
 		return c.relay(h.withoutAddressee(req))
 	case wire.KeySaslHandshake, wire.KeySaslAuthenticate:
+		if req.Key == wire.KeySaslHandshake && req.Version == 0 {
+			return c.beginRawLogin(req)
+		}
 		return c.relay(req)
 	case wire.KeyProduce, wire.KeyShareFetch:
 		return nil, errNotServed
@@ -244,7 +247,7 @@ func (c *connection) exchange(request []byte, timeout time.Duration) ([]byte, er
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(response)
-	if size < 4 || size > relayedBytesMax {
+	if size > relayedBytesMax {
 		return nil, fmt.Errorf("a response of %d bytes cannot be relayed", size)
 	}
 	response = append(response, make([]byte, size)...)

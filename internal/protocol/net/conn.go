@@ -234,7 +234,7 @@ func (c *conn) read() error {
 		if err != nil {
 			return err
 		}
-		raw := r.isStep && r.req.Key == wire.KeySaslHandshake && r.req.Version == 0
+		isStep, raw := r.isStep, r.req.Key == wire.KeySaslHandshake && r.req.Version == 0
 		if c.busy.Add(1) == 1 && r.req.Key == wire.KeyProduce && !c.closing.Load() {
 			// The worker is idle, and waking it would cost more than a small append. Other
 			// requests need the reader free, to end a long poll when the client leaves.
@@ -250,13 +250,16 @@ func (c *conn) read() error {
 			c.release(r)
 			return c.ctx.Err()
 		}
-		if err := c.login.awaitStep(c.ctx, r.isStep); err != nil {
+		if err := c.login.awaitStep(c.ctx, isStep); err != nil {
 			return err
 		}
-		if raw {
-			if err := c.rawLogin(); err != nil {
-				return err
-			}
+		if raw && isStep {
+			err = c.rawLogin()
+		} else if raw && c.login == nil {
+			err = c.relayRawLogin()
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

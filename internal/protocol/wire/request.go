@@ -50,6 +50,9 @@ type Conn struct {
 	// ReleaseBody frees the memory of the request that is being handled, before the handler begins a wait.
 	// Body and the byte slices decoded from it must not be used afterwards. It may be nil.
 	ReleaseBody func()
+	// RelayLogin may be set by the handler of a SaslHandshake v0 on a listener without a login. It then gets the client's SASL
+	// messages, which have no Kafka header, until it clears this field. A nil reply is not sent.
+	RelayLogin func(message []byte) (reply []byte, err error)
 	// State belongs to the handler.
 	State any
 }
