@@ -49,6 +49,7 @@ func TestGuestEdges(t *testing.T) {
 		t.Run("two-standbys", func(t *testing.T) { newGuestCase(t, c).twoStandbys() })
 		t.Run("taken-back", func(t *testing.T) { newGuestCase(t, c).takenBack() })
 		t.Run("log-start", func(t *testing.T) { newGuestCase(t, c).logStartComesBack() })
+		t.Run("later-log-start", func(t *testing.T) { newGuestCase(t, c).logStartRisesAfterPlan() })
 		t.Run("stopped-broker", func(t *testing.T) { newGuestCase(t, c).brokerIsStopped() })
 		t.Run("failover-at-once", func(t *testing.T) { newGuestCase(t, c).failOverAtOnce() })
 		t.Run("wide-gap", func(t *testing.T) { newGuestCase(t, c).wideGap() })
@@ -231,6 +232,19 @@ func (g *guestCase) failOverAtOnce() {
 	if got := g.read(g.here, created); len(got) == 0 {
 		g.t.Errorf("%s is empty", created)
 	}
+}
+
+// logStartRisesAfterPlan lowers a log start that the plan does not have, so the return must first store it.
+func (g *guestCase) logStartRisesAfterPlan() {
+	g.diverge([]int32{2, 1})
+	guest, release := g.startWithoutOrders()
+	g.awaitReturn("the tail is saved", func(st status.ReturnStatus) bool { return st.Phase == meta.ReturnPreparing })
+	deleted, err := g.admin(g.kafka).DeleteRecords(g.ctx, kadm.Offsets{g.topic: {0: {Topic: g.topic, At: 25}}})
+	must.NoError(g.t, err, deleted.Error())
+	release()
+	g.awaitExit(guest, 0, "checkpoint its lower log start")
+	g.awaitRestored(2, 1)
+	g.requireCount("stay", 30)
 }
 
 // logStartComesBack crashes the preferred leader between a truncation below its log start and its next checkpoint.

@@ -263,7 +263,7 @@ func (p *partition) addTo(r *takeover.TopicReport, checkpointTime time.Duration)
 	switch {
 	case proof.Exists():
 		r.Proofs[p.name.Partition] = proof
-	case obstacle.Halt != "" || time.Since(p.blockedAt) > passingTime:
+	case obstacle.Halt != "" || obstacle.LogStart > 0 || time.Since(p.blockedAt) > passingTime:
 		r.Obstacles[p.name.Partition] = obstacle
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -48,6 +49,9 @@ func (t *TopicDraft) checkRetention() (all writeback.Forecast) {
 	t.IsHeadless = headless && (t.Compact || t.Earlier != nil)
 	if t.IsHeadless {
 		t.wouldLose("its log already starts above records that cleanup.policy and retention keep here", "Choose --rebuild")
+	}
+	if !t.Plan.StartsOver() && t.Copying == nil && t.Earlier != nil && slices.ContainsFunc(t.Earlier.Partitions, mayRegainOldStart) {
+		t.NeedsRebuild = "an aborted return has lowered its log start, and a broker's crash may have undone that"
 	}
 	if presentConfigs(final).Retention().Compact && !t.Compact && !t.Plan.StartsOver() {
 		t.NeedsRebuild = "Kafka may have compacted records that are kept here"
@@ -230,3 +234,9 @@ func (t *TopicDraft) acceptedConfigs() writeback.Configs {
 
 // isLowerLimit compares two limits, of which a negative one is none.
 func isLowerLimit(a, b int64) bool { return a >= 0 && (b < 0 || a < b) }
+
+// mayRegainOldStart reports whether a return was aborted before Kafka had checkpointed a log start that its guest had lowered.
+// The guest counts nothing as copied until then. Only a leader shows its start, so no survey can clear all replicas.
+func mayRegainOldStart(p meta.ReturnPartition) bool {
+	return p.ProvedIn > 0 && p.KafkaStart > max(p.Begin, p.Trim) && p.Verified <= p.Begin
+}

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -11,7 +12,7 @@ import (
 
 // follower is what one of Kafka's replicas has shown by its fetches.
 type follower struct {
-	offset types.Offset
+	offset, logStart types.Offset
 	// connection is the one on which it has been told to truncate, or 0.
 	connection  uint64
 	isTruncated bool
@@ -63,12 +64,9 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if !isKnown {
 		mayHaveRestarted = f.BrokerEpoch < 0 || f.BrokerEpoch != p.Order.Proof.brokerEpoch(f.Broker)
 	}
-	if p.Order.Goal == Take {
-		p.oldStart = max(p.oldStart, f.LogStart)
-	}
 	// Its log start comes from a checkpoint, which may be older than the truncation. A hand-back follows a newer one, and
 	// only retention raises a start beyond the old one.
-	hasOldStart := p.Order.Lowers(f.LogStart) && f.LogStart <= max(p.Order.OldStart, p.oldStart) && p.Order.Goal != HandBack
+	hasOldStart := p.Order.Lowers(f.LogStart) && f.LogStart <= p.Order.OldStart && p.Order.Goal != HandBack
 	mayHaveTail := mayHaveRestarted && (f.Offset == p.Order.End && f.Offset > p.Order.Cut || hasOldStart)
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}
@@ -81,7 +79,7 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 		p.replicas[f.Broker] = &follower{}
 	}
 	seen := p.replicas[f.Broker]
-	seen.offset = f.Offset
+	seen.offset, seen.logStart = f.Offset, f.LogStart
 	seen.isTruncated = f.Offset <= p.Order.Cut && (seen.isTruncated || seen.connection == f.Connection)
 	needsRecords := p.Order.Goal == Feed || p.Order.Goal == HandBack && f.Offset != p.Order.Final
 	switch {
@@ -112,10 +110,12 @@ func (p *Partition) obstacle() (first Obstacle) {
 			return Obstacle{Text: fmt.Sprintf("broker %d has been assigned since the truncation; cancel that, or abort the return", id)}
 		case o.Goal != Take:
 		case seen == nil:
-			first = absence(id)
+			first = cmp.Or(first, absence(id))
 		case seen.offset > o.End && !p.Rules.CutsUnsaved:
 			return Obstacle{Halt: meta.HaltInterference, Text: fmt.Sprintf(
 				"its log ends at offset %d on Kafka's broker %d, and at %d in the plan", seen.offset, id, o.End)}
+		case o.Lowers(seen.logStart) && seen.logStart > max(o.OldStart, first.LogStart):
+			first = Obstacle{LogStart: seen.logStart, Text: fmt.Sprintf("the plan has yet to store its log start on Kafka's broker %d", id)}
 		}
 	}
 	return first

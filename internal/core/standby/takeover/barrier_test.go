@@ -116,3 +116,21 @@ func TestALogStartThatComesBackIsTruncatedAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestNoLogStartIsLoweredBeforeThePlanHasIt(t *testing.T) {
+	p := leading(Take)
+	fetch := func(broker types.BrokerID, start types.Offset) Verdict {
+		verdict, _ := p.Respond(Fetch{
+			Broker: broker, BrokerEpoch: 1, Connection: 1, LogStart: start, Request: replica.Request{Offset: 17, LeaderEpoch: 5},
+		})
+		return verdict
+	}
+	fetch(1, 14)
+	if verdict, step := fetch(2, 12), p.Next(); verdict != Hold || step.Obstacle.LogStart != 14 {
+		t.Errorf("got %d and %+v", verdict, step)
+	}
+	p.Order.OldStart = 14
+	if verdict := fetch(1, 14); verdict != Truncate {
+		t.Errorf("once it is stored, the verdict is %d", verdict)
+	}
+}

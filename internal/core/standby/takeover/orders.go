@@ -58,7 +58,7 @@ type Order struct {
 	End types.Offset `json:"end,omitempty"`
 	// Start, if it is above Cut, becomes Kafka's log start, because the standby has no records between the two.
 	Start types.Offset `json:"start,omitempty"`
-	// OldStart is Kafka's log start in the plan.
+	// OldStart is the highest log start of Kafka's replicas. The guest lowers none that is above it.
 	OldStart types.Offset `json:"oldStart,omitempty"`
 	// LowersStart is set while an earlier guest may have lowered Kafka's log start too recently for a checkpoint.
 	LowersStart bool `json:"lowersStart,omitempty"`
@@ -129,4 +129,6 @@ type Obstacle struct {
 	Text string `json:"text"`
 	// Halt is the code with which the return must halt. It is empty if the obstacle can pass.
 	Halt string `json:"halt,omitempty"`
+	// LogStart, if it is set, must become the order's OldStart, so that any later guest recognizes it after a broker's crash.
+	LogStart types.Offset `json:"logStart,omitempty"`
 }

@@ -81,8 +81,6 @@ type Partition struct {
 	// replicas has the last fetch of each broker in the present leader epoch.
 	replicas map[types.BrokerID]*follower
 	brokers  map[types.BrokerID]contact
-	// oldStart is the highest log start that a replica has shown before the proof. Retention may have raised it since the plan.
-	oldStart types.Offset
 	leaving  leaving
 }
 

@@ -62,11 +62,12 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 }
 
 // awaitProofs takes all proofs from one report, because a proof lapses with the guest's registration or leader epoch. It fails
-// if another guest replaces the one that has rehearsed.
+// if another guest replaces the one that has rehearsed, or once it has stored the log starts for which the guest is waiting.
 func (d *Return) awaitProofs(
 	ctx context.Context, parts []tasks.Part, kafkaIDs map[string]types.TopicID,
 ) (map[types.TopicPartition]takeover.Proof, error) {
 	proofs := map[types.TopicPartition]takeover.Proof{}
+	starts := map[types.TopicPartition]types.Offset{}
 	var replaced error
 	err := d.await(ctx, func(r report) verdict {
 		if d.rehearsedBy != 0 && r.BrokerEpoch != d.rehearsedBy {
@@ -79,8 +80,26 @@ func (d *Return) awaitProofs(
 			proof := t.Proofs[p.Partition]
 			proofs[p.TopicPartition] = proof
 			sum.add(p.TopicPartition, proof.Exists() && proof.Epoch > 0, t.Obstacles[p.Partition])
+			start, plan := t.Obstacles[p.Partition].LogStart, d.Ret.Topic(p.Topic) // a rehearsal's topic has no plan
+			if plan != nil && start > plan.Partitions[p.Partition].KafkaStart {
+				starts[p.TopicPartition] = start
+			}
+		}
+		if len(starts) > 0 {
+			return verdict{isDone: true}
 		}
 		return sum.verdict()
 	})
+	if len(starts) > 0 {
+		return nil, cmp.Or(d.storeStarts(ctx, starts), errors.New("a replica at Kafka has a higher log start than the plan had"))
+	}
 	return proofs, cmp.Or(err, replaced)
+}
+
+func (d *Return) storeStarts(ctx context.Context, starts map[types.TopicPartition]types.Offset) error {
+	return d.Update(ctx, func(r *meta.Return) {
+		for tp, start := range starts {
+			r.Topic(tp.Topic).Partitions[tp.Partition].KafkaStart = start
+		}
+	})
 }
