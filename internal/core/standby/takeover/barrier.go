@@ -59,7 +59,7 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if f.Connection < last.connection { // its offset may be the end of the tail, which would count as copied
 		return Hold, replica.EpochEnd{}
 	}
-	// Kafka does not sync a truncation, so a broker that has lost power can come back with its whole tail.
+	// Kafka does not sync a truncation, so a broker that has lost power can come back with any part of its tail.
 	mayHaveRestarted := f.BrokerEpoch != last.epoch || last.mayHaveTail
 	if !isKnown {
 		mayHaveRestarted = f.BrokerEpoch < 0 || f.BrokerEpoch != p.Order.Proof.brokerEpoch(f.Broker)
@@ -67,7 +67,7 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	// Its log start comes from a checkpoint, which may be older than the truncation. A hand-back follows a newer one, and
 	// only retention raises a start beyond the old one.
 	hasOldStart := p.Order.Lowers(f.LogStart) && f.LogStart <= p.Order.OldStart && p.Order.Goal != HandBack
-	mayHaveTail := mayHaveRestarted && (f.Offset == p.Order.End && f.Offset > p.Order.Cut || hasOldStart)
+	mayHaveTail := mayHaveRestarted && (f.Offset <= p.Order.End && f.Offset > p.Order.Cut || hasOldStart)
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}
 	}

@@ -31,7 +31,10 @@ func TestATailThatComesBackIsTruncatedAgain(t *testing.T) {
 		starts uint64
 		offset types.Offset
 		want   Verdict
-	}{{1, 10, Serve}, {1, 17, Serve}, {2, 17, Truncate}, {2, 17, Truncate}, {2, 10, Serve}, {2, 17, Serve}, {3, 18, Serve}} {
+	}{
+		{1, 10, Serve}, {1, 17, Serve}, {2, 17, Truncate}, {2, 17, Truncate}, {2, 10, Serve}, {2, 17, Serve}, {3, 18, Serve},
+		{4, 13, Truncate}, {4, 10, Serve}, {4, 13, Serve}, // a part of the tail
+	} {
 		p.fetchAt(2, 1, 30)
 		if got := p.fetchAt(1, c.starts, c.offset); got != c.want || got == Truncate && p.Copied() != 10 {
 			t.Errorf("fetch %d: verdict %d, want %d; %d is copied", i, got, c.want, p.Copied())

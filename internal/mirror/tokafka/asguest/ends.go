@@ -115,8 +115,8 @@ func finalEnd(ctx context.Context, p host.Partition, ret *meta.Return) types.Off
 	}
 }
 
-// floorOf keeps the records that Kafka may need again. A replica that ends where its tail did is truncated once more after a
-// restart, because its tail may have come back.
+// floorOf keeps the records that Kafka may need again. A replica that ends within its tail's offsets is truncated once more after
+// a restart, because its tail may have come back.
 func floorOf(ret *meta.Return, t *meta.ReturnTopic, partition int, followed types.Offset) types.Offset {
 	if order := orderOf(ret, t, t.Partitions[partition]); followed <= order.End {
 		return min(followed, order.Cut)
