@@ -52,6 +52,7 @@ func TestGuestEdges(t *testing.T) {
 		t.Run("later-log-start", func(t *testing.T) { newGuestCase(t, c).logStartRisesAfterPlan() })
 		t.Run("stopped-broker", func(t *testing.T) { newGuestCase(t, c).brokerIsStopped() })
 		t.Run("failover-at-once", func(t *testing.T) { newGuestCase(t, c).failOverAtOnce() })
+		t.Run("rebuild", func(t *testing.T) { newGuestCase(t, c).rebuildOnRequest() })
 		t.Run("wide-gap", func(t *testing.T) { newGuestCase(t, c).wideGap() })
 	})
 }
@@ -245,6 +246,16 @@ func (g *guestCase) logStartRisesAfterPlan() {
 	g.awaitExit(guest, 0, "checkpoint its lower log start")
 	g.awaitRestored(2, 1)
 	g.requireCount("stay", 30)
+}
+
+// rebuildOnRequest also repeats the flag when it resumes the return.
+func (g *guestCase) rebuildOnRequest() {
+	g.diverge([]int32{1, 2})
+	g.awaitExit(g.startGuest("--append", g.topic), 2, "--dry-run")
+	g.awaitExit(g.startGuest("--rebuild", g.topic, "--dry-run"), 0, "EMPTIES at Kafka and copies in full: "+g.topic)
+	g.cutOver(g.startCopy("--rebuild", g.topic), "--rebuild", g.topic)
+	g.requireEqualFiles(g.topic)
+	g.requireCount("mirrored", 20)
 }
 
 // logStartComesBack crashes the preferred leader between a truncation below its log start and its next checkpoint.

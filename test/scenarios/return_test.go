@@ -190,7 +190,7 @@ func (r *returning) preview() []string {
 	for {
 		args := r.inWay(append(slices.Concat(r.args, r.accepted), r.adminConfig()))
 		for topic, mode := range chosen {
-			if !r.hasGuest {
+			if !r.hasGuest || mode == "rebuild" {
 				args = append(args, "--"+mode, topic)
 			}
 		}

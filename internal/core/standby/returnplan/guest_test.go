@@ -53,6 +53,7 @@ func TestAGuestTruncatesWhereTheBatchesDiffer(t *testing.T) {
 			meta.ModeRewrite, 0, 0, false},
 		"a start has stayed": {identical, func(s *site) { s.afterAbortedGuest(meta.ReturnPartition{Begin: 5, Verified: 8, KafkaStart: 9}) },
 			meta.ModeContinue, 50, 0, false},
+		"--rebuild": {identical, func(s *site) { s.request.Rebuild = []string{"t"} }, meta.ModeRewrite, 0, 0, false},
 		"another topic": {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].WasMirrored = false },
 			meta.ModeRewrite, 0, 0, true},
 		"recreated here": {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].IsRecreated = true },
@@ -98,6 +99,16 @@ func TestAGuestDeliversTheTailAndLowersGroups(t *testing.T) {
 	losesTail := func(c outcome.Change) bool { return c.Kind == outcome.KindNewerLeave && c.Offsets == 7 }
 	if changes := result.Preview.Difference.Changes; !slices.ContainsFunc(changes, losesTail) {
 		t.Errorf("changes %+v", changes)
+	}
+}
+
+func TestAGuestsRebuildSurvivesTheDefaults(t *testing.T) {
+	s := newGuestSite(diverged)
+	s.request.Rebuild = []string{"t"}
+	s.plan()
+	result, _ := WithDefaults(func(r returnapi.ReturnRequest) (Result, error) { return settle(&s.Facts, r), nil })(s.request)
+	if topic := result.Return.Topics[0]; topic.Mode != meta.ModeRewrite || !topic.Deliver {
+		t.Errorf("mode %s, deliver %t", topic.Mode, topic.Deliver)
 	}
 }
 

@@ -50,7 +50,7 @@ type mirrorReturnCmd struct {
 	guestFlags
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
 	Append             []string       `help:"Keep Kafka's unmirrored records of this topic, and renumber the newer ones after them; repeatable, or '*'." placeholder:"TOPIC"`
-	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets, or with a guest empty it and copy it in full; repeatable." placeholder:"TOPIC"` //nolint:lll // a tag cannot be wrapped
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	Deliver            []string       `help:"Deliver only this topic's unmirrored records; repeatable, or '*'. Default: all, unless a Flink job has run here." placeholder:"TOPIC"`
 	NoDeliver          bool           `help:"Leave all unmirrored records in the vault, for a later replay."`
@@ -88,6 +88,8 @@ func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
 	case c.GuestAddress != "" && c.BrokerConfig == "":
 		return r, fmt.Errorf("%w: --guest-address applies only with --broker-config", cmdenv.ErrUsage)
+	case c.BrokerConfig != "" && len(c.Append)+len(c.Renumber) > 0 && !c.Abort && !c.Status:
+		return r, c.shiftedOffsetsError()
 	case c.Wait != nil && *c.Wait < 0:
 		return r, fmt.Errorf("%w: --wait cannot be negative", cmdenv.ErrUsage)
 	case (c.Abort || c.Status) && (!reflect.ValueOf(r).IsZero() || c.Wait != nil):

@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -58,5 +59,18 @@ func TestAGuestsPrintedCommandHasItsLoginAtTheStandby(t *testing.T) {
 	const want = "tidemark mirror return dr --broker-config server.properties --bootstrap west:9093 --command-config west.properties"
 	if got := c.options().String(); got != want {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestAGuestThatIsAskedToChangeOffsetsPrintsTheCommandsThatWork(t *testing.T) {
+	var c mirrorReturnCmd
+	c.Name, c.BrokerConfig, c.Append, c.Rebuild, c.Plan = "dr", "server.properties", []string{"a"}, []string{"b"}, "old"
+	_, err := c.request()
+	for _, want := range []string{
+		"mirror return dr --rebuild b --broker-config server.properties --dry-run", "mirror return dr --append a --rebuild b --dry-run",
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }

@@ -44,6 +44,19 @@ func (f *guestFlags) asGuest(line command) command {
 		flag("--bootstrap", f.standbyBootstrap).flag("--command-config", f.standbyConfig)
 }
 
+// shiftedOffsetsError rejects the flags that a guest exists to make needless, and offers a preview in each way.
+func (c *mirrorReturnCmd) shiftedOffsetsError() error {
+	asGuest, asClient := *c, *c
+	asGuest.Append, asGuest.Renumber, asClient.guestFlags = nil, nil, guestFlags{}
+	preview := func(other *mirrorReturnCmd) string {
+		other.Plan = ""
+		line := other.options().flag("--admin-config", c.AdminConfig).toggle("--dry-run", true)
+		return c.Runnable(line.String())
+	}
+	return fmt.Errorf("%w: --append and --renumber change offsets, and a guest keeps them. Preview the return without them:\n  %s\n"+
+		"or without a guest:\n  %s", cmdenv.ErrUsage, preview(&asGuest), preview(&asClient))
+}
+
 // runAsGuest checks the guest's connections before the preview, and serves Kafka until the return ends or halts.
 func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) error {
 	log := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))

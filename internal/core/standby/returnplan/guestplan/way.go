@@ -14,20 +14,24 @@ type way struct {
 	rewritten map[string]string
 }
 
-// Plan plans a return in this way. The operator chooses no modes. Only a plan shows which topics must be rewritten, and
-// those need another survey, so it plans again until it finds no more.
+// Plan plans a return in this way, which rewrites the topics that the operator asks to rebuild. Only a plan shows which others
+// must be rewritten, and those need another survey, so it plans again until it finds no more.
 func Plan(f *returnplan.Facts, r returnapi.ReturnRequest) returnplan.Result {
+	w, asked := &way{rewritten: map[string]string{}}, planrecord.Sorted(r.Rebuild)
+	for _, name := range asked {
+		w.rewritten[name] = "--rebuild asks for that"
+	}
 	r.Guest, r.Append, r.Rebuild, r.Renumber = true, nil, nil, nil
 	for _, t := range f.Topics {
 		if t.IsRecreated && f.Copying(t.Name) == nil {
 			r.Rebuild = append(r.Rebuild, t.Name)
 		}
 	}
-	w := &way{rewritten: map[string]string{}}
 	for {
 		known := len(w.rewritten)
 		result := returnplan.Plan(f, r, w)
 		if len(w.rewritten) == known {
+			result.Request.Rebuild = asked
 			return result
 		}
 	}

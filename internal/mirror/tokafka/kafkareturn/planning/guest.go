@@ -13,8 +13,8 @@ import (
 
 // checkGuestOptions rejects the choices that only a return as Kafka's client has.
 func checkGuestOptions(r status.ReturnRequest) error {
-	if r.Guest && len(r.Append)+len(r.Rebuild)+len(r.Renumber) > 0 {
-		return fmt.Errorf("%w: --broker-config keeps all topics and offsets, so leave out --append, --rebuild and --renumber",
+	if r.Guest && len(r.Append)+len(r.Renumber) > 0 {
+		return fmt.Errorf("%w: --broker-config keeps all offsets, so leave out --append and --renumber",
 			mirrorconfig.ErrSpec)
 	}
 	return nil

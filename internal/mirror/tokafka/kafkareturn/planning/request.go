@@ -23,10 +23,10 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	if ret.Following != nil {
 		r = withoutUnplanned(ret, r)
 	}
-	differs := func(topics []string, mode string) bool {
+	differs := func(topics []string, modes ...string) bool {
 		return slices.ContainsFunc(topics, func(name string) bool {
 			t := ret.Topic(name)
-			return name != planrecord.AllTopics && (t == nil || mode != "" && t.Mode != mode && t.Mode != meta.ModeCreate)
+			return name != planrecord.AllTopics && (t == nil || modes != nil && !slices.Contains(modes, t.Mode) && t.Mode != meta.ModeCreate)
 		})
 	}
 	switch {
@@ -35,7 +35,8 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	case r.Guest != ret.Guest && (r.Guest || !ret.Committed()): // once Kafka is the primary, the return ends without a guest
 		return fmt.Errorf("mirror %s: plan %s was started %s: %w; do the same to resume that return, or end it with --abort",
 			rec.Name, ret.Plan, wayOption(ret.Guest), status.ErrState)
-	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
+	case differs(r.Topics) || differs(r.AllowExpiry) || differs(r.Append, meta.ModeAppend),
+		differs(r.Rebuild, meta.ModeRebuild, meta.ModeRewrite),
 		!renumbersAll(ret, r.Renumber), rulesOutPartOf(ret, r),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
