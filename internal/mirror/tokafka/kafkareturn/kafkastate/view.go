@@ -103,6 +103,18 @@ func ReadView(ctx context.Context, w source.Writer, topics []string) (View, erro
 	return view, nil
 }
 
+// IsNewOnGuest reports whether Kafka has made a return's guest the first leader of a new partition, which it is about to move.
+func (view View) IsNewOnGuest() bool {
+	for _, t := range view.Topics {
+		for _, p := range t.Partitions {
+			if p.HasGuest && p.Leader == types.NoBroker && p.LeaderEpoch == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Leader returns the leader of a partition that Kafka has.
 func (view View) Leader(tp types.TopicPartition) types.BrokerID {
 	return view.Topics[tp.Topic].Partitions[tp.Partition].Leader

@@ -146,7 +146,13 @@ func (r *reader) readAccess(ctx context.Context, topics []string) error {
 }
 
 func (r *reader) readView(ctx context.Context, topics []string) (err error) {
-	r.view, err = kafkastate.ReadView(ctx, r.kafka, topics)
+	_ = halts.Await(ctx, func() error { // if that lasts, the plan names the partition
+		r.view, err = kafkastate.ReadView(ctx, r.kafka, topics)
+		if err == nil && r.view.IsNewOnGuest() {
+			return source.ErrGuest
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
