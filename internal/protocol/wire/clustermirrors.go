@@ -37,14 +37,14 @@ var draftAPIs = [...]API{
 
 // ListClusterMirrorsRequest asks for the names of a cluster's mirrors.
 type ListClusterMirrorsRequest struct {
-	Version int16
+	SingleVersion
 	// TopicNames asks for the topics of each.
 	TopicNames bool
 }
 
 // ListClusterMirrorsResponse answers it.
 type ListClusterMirrorsResponse struct {
-	Version        int16
+	SingleVersion
 	ThrottleMillis int32
 	ErrorCode      ErrCode
 	ErrorMessage   *string
@@ -60,7 +60,7 @@ type ListedClusterMirror struct {
 
 // DescribeClusterMirrorsRequest asks for the state of mirrors' partitions.
 type DescribeClusterMirrorsRequest struct {
-	Version int16
+	SingleVersion
 	// Names are the mirrors; nil: all.
 	Names                []string
 	AuthorizedOperations bool
@@ -78,7 +78,7 @@ type MirrorLookup struct {
 
 // DescribeClusterMirrorsResponse answers it.
 type DescribeClusterMirrorsResponse struct {
-	Version        int16
+	SingleVersion
 	ThrottleMillis int32
 	ErrorCode      ErrCode
 	ErrorMessage   *string
@@ -124,81 +124,33 @@ var (
 // Key implements kmsg.Request.
 func (r *ListClusterMirrorsRequest) Key() int16 { return int16(KeyListClusterMirrors) }
 
-// MaxVersion implements kmsg.Request.
-func (r *ListClusterMirrorsRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *ListClusterMirrorsRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *ListClusterMirrorsRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *ListClusterMirrorsRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *ListClusterMirrorsRequest) ResponseKind() kmsg.Response {
-	return &ListClusterMirrorsResponse{Version: r.Version}
+	return &ListClusterMirrorsResponse{SingleVersion: r.SingleVersion}
 }
 
 // Key implements kmsg.Response.
 func (r *ListClusterMirrorsResponse) Key() int16 { return int16(KeyListClusterMirrors) }
 
-// MaxVersion implements kmsg.Response.
-func (r *ListClusterMirrorsResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *ListClusterMirrorsResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *ListClusterMirrorsResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *ListClusterMirrorsResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
 func (r *ListClusterMirrorsResponse) RequestKind() kmsg.Request {
-	return &ListClusterMirrorsRequest{Version: r.Version}
+	return &ListClusterMirrorsRequest{SingleVersion: r.SingleVersion}
 }
 
 // Key implements kmsg.Request.
 func (r *DescribeClusterMirrorsRequest) Key() int16 { return int16(KeyDescribeClusterMirrors) }
 
-// MaxVersion implements kmsg.Request.
-func (r *DescribeClusterMirrorsRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *DescribeClusterMirrorsRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *DescribeClusterMirrorsRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *DescribeClusterMirrorsRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *DescribeClusterMirrorsRequest) ResponseKind() kmsg.Response {
-	return &DescribeClusterMirrorsResponse{Version: r.Version}
+	return &DescribeClusterMirrorsResponse{SingleVersion: r.SingleVersion}
 }
 
 // Key implements kmsg.Response.
 func (r *DescribeClusterMirrorsResponse) Key() int16 { return int16(KeyDescribeClusterMirrors) }
 
-// MaxVersion implements kmsg.Response.
-func (r *DescribeClusterMirrorsResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *DescribeClusterMirrorsResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *DescribeClusterMirrorsResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *DescribeClusterMirrorsResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
 func (r *DescribeClusterMirrorsResponse) RequestKind() kmsg.Request {
-	return &DescribeClusterMirrorsRequest{Version: r.Version}
+	return &DescribeClusterMirrorsRequest{SingleVersion: r.SingleVersion}
 }
 
 // nullableLength reads a compact length of which 0 stands for null.
@@ -290,7 +242,8 @@ func appendRefusal(b []byte, code ErrCode, message *string) []byte {
 // ReadFrom implements kmsg.Response.
 func (r *ListClusterMirrorsResponse) ReadFrom(b []byte) error {
 	in := reader{rest: b}
-	out := ListClusterMirrorsResponse{Version: r.Version, ThrottleMillis: in.int32(), ErrorCode: ErrCode(in.int16()), ErrorMessage: in.nullableString()}
+	out := ListClusterMirrorsResponse{SingleVersion: r.SingleVersion, ThrottleMillis: in.int32(),
+		ErrorCode: ErrCode(in.int16()), ErrorMessage: in.nullableString()}
 	for range in.count(9, ClusterMirrorsMax) {
 		m := ListedClusterMirror{Name: in.string(MirrorTextBytesMax), SourceBootstrap: in.string(MirrorTextBytesMax), SourceClusterID: in.string(MirrorTextBytesMax)}
 		m.TopicCount, m.TopicNames = in.int32(), in.strings()

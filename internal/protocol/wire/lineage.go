@@ -30,8 +30,8 @@ const (
 
 // LineageRequest asks a leader for the lineage of partitions (key 32000).
 type LineageRequest struct {
-	Version int16
-	Topics  []LineageRequestTopic
+	SingleVersion
+	Topics []LineageRequestTopic
 }
 
 // LineageRequestTopic names partitions of one topic.
@@ -42,7 +42,7 @@ type LineageRequestTopic struct {
 
 // LineageResponse answers a LineageRequest.
 type LineageResponse struct {
-	Version int16
+	SingleVersion
 	// ErrorCode refuses the whole request.
 	ErrorCode ErrCode
 	Topics    []LineageResponseTopic
@@ -88,38 +88,18 @@ var (
 // Key implements kmsg.Request.
 func (r *LineageRequest) Key() int16 { return int16(KeyDescribeLineage) }
 
-// MaxVersion implements kmsg.Request.
-func (r *LineageRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *LineageRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *LineageRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *LineageRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
-func (r *LineageRequest) ResponseKind() kmsg.Response { return &LineageResponse{Version: r.Version} }
+func (r *LineageRequest) ResponseKind() kmsg.Response {
+	return &LineageResponse{SingleVersion: r.SingleVersion}
+}
 
 // Key implements kmsg.Response.
 func (r *LineageResponse) Key() int16 { return int16(KeyDescribeLineage) }
 
-// MaxVersion implements kmsg.Response.
-func (r *LineageResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *LineageResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *LineageResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *LineageResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
-func (r *LineageResponse) RequestKind() kmsg.Request { return &LineageRequest{Version: r.Version} }
+func (r *LineageResponse) RequestKind() kmsg.Request {
+	return &LineageRequest{SingleVersion: r.SingleVersion}
+}
 
 // AppendTo implements kmsg.Request.
 func (r *LineageRequest) AppendTo(b []byte) []byte {

@@ -18,15 +18,15 @@ const (
 
 // MirrorVerbRequest asks a broker to do its part of a mirror's verb (key 32001).
 type MirrorVerbRequest struct {
-	Version int16
-	Verb    string
+	SingleVersion
+	Verb string
 	// Body is JSON; what it holds is the verb's business (internal/mirror).
 	Body []byte
 }
 
 // MirrorVerbResponse answers a MirrorVerbRequest.
 type MirrorVerbResponse struct {
-	Version int16
+	SingleVersion
 	// ErrorCode refuses the request; Message says why in a sentence.
 	ErrorCode ErrCode
 	Message   string
@@ -41,41 +41,17 @@ var (
 // Key implements kmsg.Request.
 func (r *MirrorVerbRequest) Key() int16 { return int16(KeyMirrorVerb) }
 
-// MaxVersion implements kmsg.Request.
-func (r *MirrorVerbRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *MirrorVerbRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *MirrorVerbRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *MirrorVerbRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *MirrorVerbRequest) ResponseKind() kmsg.Response {
-	return &MirrorVerbResponse{Version: r.Version}
+	return &MirrorVerbResponse{SingleVersion: r.SingleVersion}
 }
 
 // Key implements kmsg.Response.
 func (r *MirrorVerbResponse) Key() int16 { return int16(KeyMirrorVerb) }
 
-// MaxVersion implements kmsg.Response.
-func (r *MirrorVerbResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *MirrorVerbResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *MirrorVerbResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *MirrorVerbResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
 func (r *MirrorVerbResponse) RequestKind() kmsg.Request {
-	return &MirrorVerbRequest{Version: r.Version}
+	return &MirrorVerbRequest{SingleVersion: r.SingleVersion}
 }
 
 // AppendTo implements kmsg.Request.

@@ -26,13 +26,13 @@ const (
 // ScramKeysRequest asks for users' SCRAM credentials (key 32002), in order of user
 // and mechanism, behind those given.
 type ScramKeysRequest struct {
-	Version                   int16
+	SingleVersion
 	AfterUser, AfterMechanism string
 }
 
 // ScramKeysResponse answers a ScramKeysRequest.
 type ScramKeysResponse struct {
-	Version   int16
+	SingleVersion
 	ErrorCode ErrCode
 	// Message says why it is refused.
 	Message     string
@@ -56,21 +56,9 @@ var (
 // Key implements kmsg.Request.
 func (r *ScramKeysRequest) Key() int16 { return int16(KeyDescribeScramKeys) }
 
-// MaxVersion implements kmsg.Request.
-func (r *ScramKeysRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *ScramKeysRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *ScramKeysRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *ScramKeysRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *ScramKeysRequest) ResponseKind() kmsg.Response {
-	return &ScramKeysResponse{Version: r.Version}
+	return &ScramKeysResponse{SingleVersion: r.SingleVersion}
 }
 
 // AppendTo implements kmsg.Request.
@@ -89,20 +77,10 @@ func (r *ScramKeysRequest) ReadFrom(b []byte) error {
 // Key implements kmsg.Response.
 func (r *ScramKeysResponse) Key() int16 { return int16(KeyDescribeScramKeys) }
 
-// MaxVersion implements kmsg.Response.
-func (r *ScramKeysResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *ScramKeysResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *ScramKeysResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *ScramKeysResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
-func (r *ScramKeysResponse) RequestKind() kmsg.Request { return &ScramKeysRequest{Version: r.Version} }
+func (r *ScramKeysResponse) RequestKind() kmsg.Request {
+	return &ScramKeysRequest{SingleVersion: r.SingleVersion}
+}
 
 // AppendTo implements kmsg.Response.
 func (r *ScramKeysResponse) AppendTo(b []byte) []byte {
@@ -122,7 +100,7 @@ func (r *ScramKeysResponse) AppendTo(b []byte) []byte {
 // ReadFrom implements kmsg.Response.
 func (r *ScramKeysResponse) ReadFrom(b []byte) error {
 	in := reader{rest: b}
-	out := ScramKeysResponse{Version: r.Version, ErrorCode: ErrCode(in.int16()), Message: in.string(scramMessageBytesMax)}
+	out := ScramKeysResponse{SingleVersion: r.SingleVersion, ErrorCode: ErrCode(in.int16()), Message: in.string(scramMessageBytesMax)}
 	const leastBytes = 10 // of a credential
 	for range in.count(leastBytes, ScramKeysPerAnswer) {
 		c := ScramCredential{User: in.string(ScramUserBytesMax), Mechanism: in.string(ScramUserBytesMax)}

@@ -12,14 +12,14 @@ import (
 // ShareStateRequest (key 32011) is how a partition leader claims and stores a share group's
 // delivery state at the group's coordinator. See docs/internals/format/share-state.md.
 type ShareStateRequest struct {
-	Version int16
-	Group   string
-	States  []ShareState
+	SingleVersion
+	Group  string
+	States []ShareState
 }
 
 // ShareStateResponse has a state for each of the request's, unless ErrorCode is set.
 type ShareStateResponse struct {
-	Version   int16
+	SingleVersion
 	ErrorCode ErrCode
 	States    []ShareState
 }
@@ -75,21 +75,9 @@ func (r *reader) shareStates() []ShareState {
 // Key implements kmsg.Request.
 func (r *ShareStateRequest) Key() int16 { return int16(KeyShareState) }
 
-// MaxVersion implements kmsg.Request.
-func (r *ShareStateRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *ShareStateRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *ShareStateRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *ShareStateRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *ShareStateRequest) ResponseKind() kmsg.Response {
-	return &ShareStateResponse{Version: r.Version}
+	return &ShareStateResponse{SingleVersion: r.SingleVersion}
 }
 
 // AppendTo implements kmsg.Request.
@@ -107,21 +95,9 @@ func (r *ShareStateRequest) ReadFrom(b []byte) error {
 // Key implements kmsg.Response.
 func (r *ShareStateResponse) Key() int16 { return int16(KeyShareState) }
 
-// MaxVersion implements kmsg.Response.
-func (r *ShareStateResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *ShareStateResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *ShareStateResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *ShareStateResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
 func (r *ShareStateResponse) RequestKind() kmsg.Request {
-	return &ShareStateRequest{Version: r.Version}
+	return &ShareStateRequest{SingleVersion: r.SingleVersion}
 }
 
 // AppendTo implements kmsg.Response.

@@ -10,14 +10,14 @@ import (
 // follower has more to ask in that session. It holds the session's id and the epoch
 // that the waiting request carries. Both messages end with tagged fields.
 type WakeFetchRequest struct {
-	Version      int16
+	SingleVersion
 	SessionID    int32
 	SessionEpoch int32
 }
 
 // WakeFetchResponse answers a WakeFetchRequest; a session that isn't known is no error.
 type WakeFetchResponse struct {
-	Version   int16
+	SingleVersion
 	ErrorCode ErrCode
 }
 
@@ -29,21 +29,9 @@ var (
 // Key implements kmsg.Request.
 func (r *WakeFetchRequest) Key() int16 { return int16(KeyWakeFetch) }
 
-// MaxVersion implements kmsg.Request.
-func (r *WakeFetchRequest) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Request.
-func (r *WakeFetchRequest) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Request.
-func (r *WakeFetchRequest) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Request.
-func (r *WakeFetchRequest) IsFlexible() bool { return true }
-
 // ResponseKind implements kmsg.Request.
 func (r *WakeFetchRequest) ResponseKind() kmsg.Response {
-	return &WakeFetchResponse{Version: r.Version}
+	return &WakeFetchResponse{SingleVersion: r.SingleVersion}
 }
 
 // AppendTo implements kmsg.Request.
@@ -63,20 +51,10 @@ func (r *WakeFetchRequest) ReadFrom(b []byte) error {
 // Key implements kmsg.Response.
 func (r *WakeFetchResponse) Key() int16 { return int16(KeyWakeFetch) }
 
-// MaxVersion implements kmsg.Response.
-func (r *WakeFetchResponse) MaxVersion() int16 { return 0 }
-
-// SetVersion implements kmsg.Response.
-func (r *WakeFetchResponse) SetVersion(v int16) { r.Version = v }
-
-// GetVersion implements kmsg.Response.
-func (r *WakeFetchResponse) GetVersion() int16 { return r.Version }
-
-// IsFlexible implements kmsg.Response.
-func (r *WakeFetchResponse) IsFlexible() bool { return true }
-
 // RequestKind implements kmsg.Response.
-func (r *WakeFetchResponse) RequestKind() kmsg.Request { return &WakeFetchRequest{Version: r.Version} }
+func (r *WakeFetchResponse) RequestKind() kmsg.Request {
+	return &WakeFetchRequest{SingleVersion: r.SingleVersion}
+}
 
 // AppendTo implements kmsg.Response.
 func (r *WakeFetchResponse) AppendTo(b []byte) []byte {
