@@ -1,7 +1,9 @@
 package telemetry
 
 import (
+	"cmp"
 	"log/slog"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -104,10 +106,7 @@ func (a *Audit) LogInRefused(l LogIn) {
 	if a == nil {
 		return
 	}
-	mechanism := l.Mechanism
-	if mechanism == "" {
-		mechanism = "OTHER"
-	}
+	mechanism := cmp.Or(l.Mechanism, "OTHER")
 	a.m.FailedLogIns.WithLabelValues(l.Listener, mechanism).Inc()
 	a.tell("authentication failed", []string{l.User, l.Host, l.Listener, l.Reason},
 		"user", l.User, "host", l.Host, "mechanism", mechanism, "listener", l.Listener, "client", l.Client, "reason", l.Reason)
@@ -192,11 +191,7 @@ func (a *Audit) forget(now time.Time) {
 	if len(a.told) < auditKeysMax {
 		return
 	}
-	for key, line := range a.told {
-		if now.Sub(line.at) >= auditPause {
-			delete(a.told, key)
-		}
-	}
+	maps.DeleteFunc(a.told, func(_ string, line *toldLine) bool { return now.Sub(line.at) >= auditPause })
 	if len(a.told) >= auditKeysMax {
 		clear(a.told)
 	}

@@ -8,25 +8,16 @@ type GroupStat struct {
 	Groups      int
 }
 
-// groupCollector turns GroupStats into gauges at scrape time.
-type groupCollector struct {
-	count func() []GroupStat
-	desc  *prometheus.Desc
-}
-
 // NewGroupCollector makes the collector of the groups that a broker coordinates. A
 // state that count leaves out is not shown.
 func NewGroupCollector(count func() []GroupStat) prometheus.Collector {
-	return &groupCollector{count: count, desc: prometheus.NewDesc("tidemark_groups",
-		"Groups that this broker coordinates, by type (classic, consumer or share) and state.", []string{"type", "state"}, nil)}
-}
-
-// Describe implements prometheus.Collector.
-func (c *groupCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
-
-// Collect implements prometheus.Collector.
-func (c *groupCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, s := range c.count() {
-		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, float64(s.Groups), s.Type, s.State)
+	c := &collector{}
+	groups := c.gauge("tidemark_groups", "Groups that this broker coordinates, by type (classic, consumer or share) and state.",
+		"type", "state")
+	c.collect = func(ch chan<- prometheus.Metric) {
+		for _, s := range count() {
+			groups.send(ch, float64(s.Groups), s.Type, s.State)
+		}
 	}
+	return c
 }

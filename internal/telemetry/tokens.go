@@ -14,10 +14,6 @@ func (TokenCollector) Describe(ch chan<- *prometheus.Desc) { ch <- tokenFileVali
 // Collect implements prometheus.Collector.
 func (read TokenCollector) Collect(ch chan<- prometheus.Metric) {
 	for setting, valid := range read() {
-		value := 0.0
-		if valid {
-			value = 1
-		}
-		ch <- prometheus.MustNewConstMetric(tokenFileValid, prometheus.GaugeValue, value, setting)
+		ch <- prometheus.MustNewConstMetric(tokenFileValid, prometheus.GaugeValue, asFloat(valid), setting)
 	}
 }

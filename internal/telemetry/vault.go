@@ -9,40 +9,19 @@ type VaultStat struct {
 	DroppedRecords  int64 // since the start
 }
 
-type vaultCollector struct {
-	look                           func() VaultStat
-	entries, bytes, limit, dropped *prometheus.Desc
-}
-
 // NewVaultCollector makes the collector of how full the vault is.
 func NewVaultCollector(look func() VaultStat) prometheus.Collector {
-	d := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc("tidemark_vault_"+name, help, nil, nil)
+	c := &collector{}
+	entries := c.gauge("tidemark_vault_entries", "Entries in the vault.")
+	bytes := c.gauge("tidemark_vault_bytes", "Size of the vault in bytes.")
+	limit := c.gauge("tidemark_vault_max_bytes", "Vault size limit (vault.max.bytes); -1 for none. A full vault blocks truncation.")
+	dropped := c.counter("tidemark_vault_dropped_records_total", "Uncommitted records dropped because the vault was full.")
+	c.collect = func(ch chan<- prometheus.Metric) {
+		s := look()
+		entries.send(ch, float64(s.Entries))
+		bytes.send(ch, float64(s.Bytes))
+		limit.send(ch, float64(s.MaxBytes))
+		dropped.send(ch, float64(s.DroppedRecords))
 	}
-	return &vaultCollector{
-		look:    look,
-		entries: d("entries", "Entries in the vault."),
-		bytes:   d("bytes", "Size of the vault in bytes."),
-		limit:   d("max_bytes", "Vault size limit (vault.max.bytes); -1 for none. A full vault blocks truncation."),
-		dropped: d("dropped_records_total", "Uncommitted records dropped because the vault was full."),
-	}
-}
-
-// Describe implements prometheus.Collector.
-func (c *vaultCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.entries, c.bytes, c.limit, c.dropped} {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c *vaultCollector) Collect(ch chan<- prometheus.Metric) {
-	s := c.look()
-	one := func(d *prometheus.Desc, kind prometheus.ValueType, v float64) {
-		ch <- prometheus.MustNewConstMetric(d, kind, v)
-	}
-	one(c.entries, prometheus.GaugeValue, float64(s.Entries))
-	one(c.bytes, prometheus.GaugeValue, float64(s.Bytes))
-	one(c.limit, prometheus.GaugeValue, float64(s.MaxBytes))
-	one(c.dropped, prometheus.CounterValue, float64(s.DroppedRecords))
+	return c
 }
