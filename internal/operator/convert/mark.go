@@ -74,10 +74,7 @@ func (d directories) anyExists(dirs []string) bool {
 func (d directories) writeMark(m *mark, phase Phase) error {
 	next := *m
 	next.Phase = phase
-	data, err := json.Marshal(next)
-	if err == nil {
-		err = vfs.WriteAtomic(d.fs, d.markFile(), data)
-	}
+	err := vfs.WriteJSON(d.fs, d.markFile(), next)
 	if err == nil {
 		*m = next
 	}

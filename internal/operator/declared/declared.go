@@ -28,17 +28,9 @@ import (
 	"tidemark/internal/storage/vfs"
 )
 
-// Mirrors are the operations of a node's mirror service.
-type Mirrors interface {
-	Create(ctx context.Context, spec mirrorconfig.Spec) error
-	Start(ctx context.Context, name string) error
-	Alter(ctx context.Context, name string, a mirror.Alteration) (mirror.Altered, error)
-	Reconnect(ctx context.Context, spec mirrorconfig.Spec) ([]string, error)
-}
-
 // Applier applies declarations on one node.
 type Applier struct {
-	Mirrors Mirrors
+	Mirrors *mirror.Mirrors
 	Image   func() *meta.Image
 	// BeforeCreate waits until the cluster has the nodes that new topics should be spread over.
 	BeforeCreate func(context.Context) error
@@ -187,9 +179,5 @@ func (a *Applier) readDigests() (map[string]string, error) {
 }
 
 func (a *Applier) writeDigests(digests map[string]string) error {
-	data, err := json.Marshal(digests)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteAtomic(vfs.OS(), filepath.Join(a.Dir, digestFile), data)
+	return vfs.WriteJSON(vfs.OS(), filepath.Join(a.Dir, digestFile), digests)
 }

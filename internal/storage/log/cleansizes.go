@@ -42,19 +42,12 @@ func (c *DirCheckpoints) NoteSizes(e types.BrokerEpoch) error {
 			note.Bytes[tp.String()] = n
 		}
 	}
-	logs := make([]*Log, 0, len(c.logs))
-	for _, l := range c.logs {
-		logs = append(logs, l)
-	}
+	logs := slices.Collect(maps.Values(c.logs))
 	c.mu.Unlock()
 	for _, l := range logs {
 		note.Bytes[l.o.TopicPartition.String()] = l.View().Size
 	}
-	b, err := json.Marshal(note)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteAtomic(c.fs, join(c.dir, CleanSizesFile), b)
+	return vfs.WriteJSON(c.fs, join(c.dir, CleanSizesFile), note)
 }
 
 // Shortened compares the partitions' folders with what the clean shutdown of

@@ -37,9 +37,5 @@ func loadPosition(fsys vfs.FS, dir string) (p position, exists bool) {
 }
 
 func (p position) store(fsys vfs.FS, dir string) error {
-	text, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return vfs.WriteAtomic(fsys, path.Join(dir, positionFile), text)
+	return vfs.WriteJSON(fsys, path.Join(dir, positionFile), p)
 }

@@ -2,7 +2,6 @@ package setaside
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -131,8 +130,7 @@ func (p *Pending) writeTopic(name string) error {
 	if p.store.readJSON(name, new(Topic)) == nil {
 		return nil
 	}
-	text, _ := json.Marshal(p.topic) // plain structs
-	return vfs.WriteAtomic(p.store.fs, name, text)
+	return vfs.WriteJSON(p.store.fs, name, p.topic)
 }
 
 func (p *Pending) publish() error {
@@ -146,8 +144,7 @@ func (p *Pending) publish() error {
 			return err
 		}
 	}
-	text, _ := json.Marshal(p.replica) // plain structs
-	if err := vfs.WriteAtomic(fsys, filepath.Join(p.dir, replicaFile), text); err != nil {
+	if err := vfs.WriteJSON(fsys, filepath.Join(p.dir, replicaFile), p.replica); err != nil {
 		return err
 	}
 	return fsys.Rename(p.dir, p.finalDir())

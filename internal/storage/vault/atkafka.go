@@ -2,9 +2,7 @@ package vault
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 
 	"tidemark/internal/core/meta"
@@ -116,13 +114,8 @@ func (v *Vault) annotate(id, file string, next func(Entry) (content any, apply f
 
 // readAtKafka loads an entry's AtKafka. If the file is damaged, the entry stays protected.
 func (v *Vault) readAtKafka(e *Entry) {
-	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, atKafkaFile), manifestLimit)
-	if e.AtKafka = nil; errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	if e.AtKafka = new(AtKafka); err == nil {
-		err = json.Unmarshal(data, e.AtKafka)
-	}
+	var err error
+	e.AtKafka, err = readNote[AtKafka](v, e, atKafkaFile)
 	if err != nil {
 		e.AtKafka = &AtKafka{MayExpire: true}
 		v.opts.Logger.Warn("cannot read where a vault entry belongs at Kafka", "entry", e.ID, "error", err)

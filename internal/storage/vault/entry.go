@@ -2,7 +2,9 @@ package vault
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 
 	"tidemark/internal/core/types"
@@ -137,4 +139,20 @@ func (v *Vault) readEntry(folder, id string) *Entry {
 	v.readTruncated(&e)
 	v.readRetries(&e)
 	return &e
+}
+
+// readNote decodes an optional file in an entry's directory. It returns nil if the file is absent or cannot be read.
+func readNote[T any](v *Vault, e *Entry, file string) (*T, error) {
+	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, file), manifestLimit)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	note := new(T)
+	if err == nil {
+		err = json.Unmarshal(data, note)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return note, nil
 }

@@ -2,15 +2,10 @@ package vault
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"path"
 	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/internal/storage/vfs"
 )
 
 // retriesFile holds an entry's Retries.
@@ -77,18 +72,9 @@ func (v *Vault) NoteRetries(id string, r Retries) error {
 
 // readRetries loads an entry's Retries. Without them, the entry is compared with a log again.
 func (v *Vault) readRetries(e *Entry) {
-	e.Retries = nil
-	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, retriesFile), manifestLimit)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	var r Retries
-	if err == nil {
-		err = json.Unmarshal(data, &r)
-	}
+	var err error
+	e.Retries, err = readNote[Retries](v, e, retriesFile)
 	if err != nil {
 		v.opts.Logger.Warn("cannot read which records of a vault entry were retried", "entry", e.ID, "error", err)
-		return
 	}
-	e.Retries = &r
 }

@@ -1,15 +1,10 @@
 package vault
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"path"
 	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/internal/storage/vfs"
 )
 
 // truncatedFile holds an entry's Truncated.
@@ -97,19 +92,10 @@ func (v *Vault) containedIn(whole *Entry, isWanted func(Entry) bool) (contained 
 
 // readTruncated loads an entry's Truncated. Without it, the entry stays protected and can be replayed by its id.
 func (v *Vault) readTruncated(e *Entry) {
-	e.Truncated = nil
-	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, truncatedFile), manifestLimit)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	var t Truncated
-	if err == nil {
-		err = json.Unmarshal(data, &t)
-	}
+	var err error
+	e.Truncated, err = readNote[Truncated](v, e, truncatedFile)
 	if err != nil {
 		v.opts.Logger.Warn("cannot read which truncation a vault entry belongs to; replay it by its id",
 			"entry", e.ID, "error", err)
-		return
 	}
-	e.Truncated = &t
 }

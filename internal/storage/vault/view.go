@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -247,10 +248,7 @@ func (v *Vault) OnChange(f func()) (cancel func()) {
 // changed tells whoever watches.
 func (v *Vault) changed() {
 	v.mu.Lock()
-	list := make([]func(), 0, len(v.watchers))
-	for _, f := range v.watchers {
-		list = append(list, f)
-	}
+	list := slices.Collect(maps.Values(v.watchers))
 	v.mu.Unlock()
 	for _, f := range list {
 		f()

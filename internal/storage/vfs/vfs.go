@@ -14,6 +14,7 @@
 package vfs
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -120,8 +121,7 @@ func IsNoHandle(err error) bool {
 // IsNoLink reports whether err says that a file can't have another name: it has as many
 // as the file system allows, the name is on another one, or there are no hard links at all.
 func IsNoLink(err error) bool {
-	var link *os.LinkError
-	if errors.As(err, &link) && (errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS)) {
+	if _, ok := errors.AsType[*os.LinkError](err); ok && (errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS)) {
 		return true
 	}
 	return errors.Is(err, syscall.EMLINK) || errors.Is(err, syscall.EXDEV)
@@ -176,6 +176,15 @@ func writeSynced(fsys FS, name string, data []byte) error {
 
 // copyChunk is how many bytes CopySynced reads at once.
 const copyChunk = 1 << 20
+
+// WriteJSON is WriteAtomic for the JSON encoding of a value.
+func WriteJSON(fsys FS, name string, value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return WriteAtomic(fsys, name, data)
+}
 
 // CopySynced makes name a file with n bytes of from, beginning at pos, and syncs
 // it; its folder is the caller's to sync. A file of that name is emptied first, in

@@ -108,11 +108,7 @@ type cleanShutdown struct {
 // WriteCleanShutdown marks a log directory, all of whose logs have been closed
 // without an error and whose checkpoints are written, as cleanly shut down.
 func WriteCleanShutdown(fsys vfs.FS, dir string, e types.BrokerEpoch) error {
-	b, err := json.Marshal(cleanShutdown{0, int64(e)})
-	if err != nil {
-		return err
-	}
-	return vfs.WriteAtomic(fsys, path.Join(dir, CleanShutdownFile), b)
+	return vfs.WriteJSON(fsys, path.Join(dir, CleanShutdownFile), cleanShutdown{0, int64(e)})
 }
 
 // TakeCleanShutdown reads the mark and removes it, synced, before anything is
