@@ -64,13 +64,7 @@ func DynamicRate(name string, own, all map[string]string) int64 {
 func DescribeDynamic(own, all map[string]string) []Entry {
 	var out []Entry
 	for _, name := range slices.Sorted(maps.Keys(dynamicDocs)) {
-		e := Entry{Name: name, Kind: KindLong, Doc: dynamicDocs[name]}
-		if v, ok := own[name]; ok {
-			e.Synonyms = append(e.Synonyms, Synonym{name, v, EntryDynamicBroker})
-		}
-		if v, ok := all[name]; ok {
-			e.Synonyms = append(e.Synonyms, Synonym{name, v, EntryDynamicDefault})
-		}
+		e := Entry{Name: name, Kind: KindLong, Doc: dynamicDocs[name], Synonyms: dynamicSynonyms(name, own, all)}
 		if len(e.Synonyms) == 0 {
 			continue // tools wait for a deleted throttle to disappear, as it does at Kafka
 		}
@@ -90,10 +84,5 @@ func IsThrottled(list string, partition, broker int32) bool {
 		return list == "*"
 	}
 	want := fmt.Sprintf("%d:%d", partition, broker)
-	for _, pair := range strings.Split(list, ",") {
-		if strings.TrimSpace(pair) == want {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(splitList(list), want)
 }

@@ -52,13 +52,7 @@ func keysSecurity() []key {
 
 // Principals reads the value of super.users.
 func Principals(text string) []string {
-	var out []string
-	for _, p := range strings.Split(text, ";") {
-		if p = strings.TrimSpace(p); p != "" {
-			out = append(out, p)
-		}
-	}
-	return out
+	return splitTrimmed(text, ";")
 }
 
 // HasTLS reports whether a listener speaks TLS.

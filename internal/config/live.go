@@ -95,15 +95,20 @@ func (b *Broker) Current() *Broker {
 }
 
 // overrides lists a key's dynamic values, the effective one first.
-func (b *Broker) overrides(name string) (found []Synonym) {
+func (b *Broker) overrides(name string) []Synonym {
 	o := b.overlay()
 	if o == nil {
 		return nil
 	}
-	if value, ok := o.own[name]; ok {
+	return dynamicSynonyms(name, o.own, o.all)
+}
+
+// dynamicSynonyms returns a key's value for this broker, and then the one for all brokers, where they are set.
+func dynamicSynonyms(name string, own, all map[string]string) (found []Synonym) {
+	if value, ok := own[name]; ok {
 		found = append(found, Synonym{name, value, EntryDynamicBroker})
 	}
-	if value, ok := o.all[name]; ok {
+	if value, ok := all[name]; ok {
 		found = append(found, Synonym{name, value, EntryDynamicDefault})
 	}
 	return found

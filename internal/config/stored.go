@@ -34,13 +34,7 @@ func (k storedKey) fault(name, value string) error {
 // describeStored lists the stored keys that are set for a broker or for all.
 func describeStored(own, all map[string]string) (out []Entry) {
 	for _, name := range slices.Sorted(maps.Keys(storedKeys)) {
-		e := Entry{Name: name, Kind: storedKeys[name].rule.kind, Doc: storedKeys[name].doc()}
-		if v, ok := own[name]; ok {
-			e.Synonyms = append(e.Synonyms, Synonym{name, v, EntryDynamicBroker})
-		}
-		if v, ok := all[name]; ok {
-			e.Synonyms = append(e.Synonyms, Synonym{name, v, EntryDynamicDefault})
-		}
+		e := Entry{Name: name, Kind: storedKeys[name].rule.kind, Doc: storedKeys[name].doc(), Synonyms: dynamicSynonyms(name, own, all)}
 		if len(e.Synonyms) > 0 {
 			e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
 			out = append(out, e)

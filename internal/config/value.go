@@ -211,9 +211,12 @@ func parseBool(s string) (value, ok bool) {
 }
 
 // splitList splits at commas, trims, and drops empty members, as Kafka's list type does.
-func splitList(s string) []string {
+func splitList(s string) []string { return splitTrimmed(s, ",") }
+
+// splitTrimmed returns the trimmed parts of s that are not empty.
+func splitTrimmed(s, separator string) []string {
 	var out []string
-	for _, v := range strings.Split(s, ",") {
+	for v := range strings.SplitSeq(s, separator) {
 		if v = strings.TrimSpace(v); v != "" {
 			out = append(out, v)
 		}

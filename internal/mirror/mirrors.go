@@ -112,10 +112,7 @@ func (m *Mirrors) recheck(id meta.PartitionID) {
 }
 
 func (m *Mirrors) poke() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(m.wake)
 }
 
 // follow brings runs and copiers in line with the image, again and again.

@@ -166,3 +166,21 @@ func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context
 	}
 	return context.WithTimeout(ctx, d)
 }
+
+// Signal wakes the receiver of a channel with a buffer of one. It never blocks: signals that wait count as one.
+func Signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
+
+// IsClosed reports, without waiting, whether a channel on which nothing is sent has been closed.
+func IsClosed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
+}

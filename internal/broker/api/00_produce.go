@@ -280,7 +280,7 @@ func (c *Call) producePart(p *kmsg.ProduceResponseTopicPartition, j *produceJob,
 		p.LogStartOffset = int64(j.rejection.LogStart)
 	}
 	p.ErrorMessage = MessageOf(j.err)
-	for _, r := range recordErrors(j.res, j.err) {
+	for _, r := range recordErrors(j.err) {
 		p.ErrorRecords = append(p.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: r.Index, ErrorMessage: nullable(r.Message)})
 	}
 	if c.Req.Version >= 10 && !j.id.IsZero() {

@@ -134,10 +134,7 @@ func (c *Call) metadataAnswer(in *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 
 // askedTopic answers one topic of the request.
 func (c *Call) askedTopic(in *kmsg.MetadataRequest, t kmsg.MetadataRequestTopic) kmsg.MetadataResponseTopic {
-	ref := topicRef{id: t.TopicID, useID: t.Topic == nil}
-	if t.Topic != nil {
-		ref.name = *t.Topic
-	}
+	ref := topicRef{name: text(t.Topic), id: t.TopicID, useID: t.Topic == nil}
 	rec, err := ref.find(c.Image)
 	switch {
 	case c.hidden(in, ref, err):

@@ -272,9 +272,6 @@ type AppendResult struct {
 	LogStart types.Offset
 	// LogAppendTime is NoTimestamp unless message.timestamp.type=LogAppendTime.
 	LogAppendTime types.Millis
-	// RecordErrors name bad records when Append fails with INVALID_RECORD or
-	// INVALID_TIMESTAMP; may be empty.
-	RecordErrors []RecordError
 }
 
 // RecordError is one bad record of a refused batch.

@@ -77,10 +77,10 @@ func MessageOf(err error) *string {
 }
 
 // recordErrors lists the records that err refuses, if it says.
-func recordErrors(res AppendResult, err error) []RecordError {
+func recordErrors(err error) []RecordError {
 	refused, ok := errors.AsType[*batch.RecordsError](err)
-	if len(res.RecordErrors) > 0 || !ok {
-		return res.RecordErrors
+	if !ok {
+		return nil
 	}
 	list := make([]RecordError, len(refused.Records))
 	for i, r := range refused.Records {

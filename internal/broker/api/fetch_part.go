@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
@@ -132,10 +133,7 @@ func (q *fetchQueue) add(p *fetchPart) {
 // wakeWith is called by the partition (Partition.OnProgress): it never blocks.
 func (q *fetchQueue) wakeWith(p *fetchPart) {
 	q.add(p)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(q.wake)
 }
 
 // next takes the oldest partition out of the queue; nil if it is empty.

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -156,7 +157,7 @@ func (c *Controller) report(ctx context.Context) error {
 			log.Topic, log.Partition, log.Revision = p.ID.Topic, p.ID.Number, p.ModRevision
 			logs = append(logs, log)
 			unread = unread || log.Offline // it may be on its way up
-			fresh = fresh || before == nil || before.Record.BrokerEpoch != me.Epoch || !has(before.Record.Logs, log)
+			fresh = fresh || before == nil || before.Record.BrokerEpoch != me.Epoch || !slices.ContainsFunc(before.Record.Logs, log.Equal)
 		}
 	}
 	if unread {
@@ -193,12 +194,3 @@ func (c *Controller) takeLogsAsked() bool {
 
 // reportsMax keeps a report within one transaction; the rest follows when these have been elected.
 const reportsMax = 5000
-
-func has(logs []meta.LogReport, log meta.LogReport) bool {
-	for _, l := range logs {
-		if l.Equal(log) {
-			return true
-		}
-	}
-	return false
-}

@@ -96,7 +96,6 @@ type Controller struct {
 
 	reportsMost int           // reportsMax
 	office      meta.Revision // create revision of the office held at the last step, 0: none
-	began       time.Time     // of that office
 	waiting     map[meta.PartitionID]time.Time
 	orphans     map[types.TopicID]orphan
 	swept       time.Time
@@ -137,10 +136,7 @@ func (c *Controller) ImageChanged(d meta.Delta) {
 
 // Poke has the controller look soon.
 func (c *Controller) Poke() {
-	select {
-	case c.poke <- struct{}{}:
-	default:
-	}
+	clock.Signal(c.poke)
 }
 
 // Run works until ctx ends.
@@ -220,7 +216,7 @@ func (c *Controller) holdOffice(ctx context.Context) (bool, error) {
 // take begins an office: everything is looked at.
 func (c *Controller) take(ctx context.Context, me control.Me) {
 	now := clock.Now(ctx)
-	c.office, c.began, c.swept, c.rebalanced = me.Controller, now, now, now
+	c.office, c.swept, c.rebalanced = me.Controller, now, now
 	clear(c.waiting)
 	clear(c.orphans)
 	c.mu.Lock()

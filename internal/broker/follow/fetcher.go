@@ -116,10 +116,7 @@ func (f *fetcher) end() {
 }
 
 func (f *fetcher) wakeUp() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(f.wake)
 }
 
 func (f *fetcher) loop() {
@@ -256,9 +253,7 @@ func (f *fetcher) backoff(fails int) time.Duration {
 
 func (f *fetcher) join(tp types.TopicPartition, w *wanted) {
 	w.answered = false
-	if w.bytesMax == 0 {
-		w.bytesMax = f.f.o.PartitionBytes
-	}
+	w.bytesMax = cmp.Or(w.bytesMax, f.f.o.PartitionBytes)
 	f.wanted[tp] = w
 	f.session.Set(w.ask())
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"maps"
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/txn"
@@ -44,11 +45,7 @@ func (g *guards) begin(id types.ProducerID, epoch int16, now types.Millis) api.T
 		g.byProducer = map[types.ProducerID]guard{}
 	}
 	if len(g.byProducer) >= guardsMany {
-		for old, x := range g.byProducer {
-			if now-x.at >= guardLifeMs {
-				delete(g.byProducer, old)
-			}
-		}
+		maps.DeleteFunc(g.byProducer, func(_ types.ProducerID, x guard) bool { return now-x.at >= guardLifeMs })
 	}
 	g.last++
 	g.byProducer[id] = guard{number: g.last, epoch: epoch, at: now}

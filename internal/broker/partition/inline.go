@@ -91,14 +91,6 @@ func (i *Inline) Show(rec *meta.PartitionRecord, rev meta.Revision, topic config
 	_ = i.p.shard.send(context.Background(), event{p: i.p, f: func() { i.p.show(rec, rev, topic, leading) }}) // an inline shard takes everything
 }
 
-// PrepareAgain is what the node's chore of that name does for the partition.
-func (i *Inline) PrepareAgain() error {
-	if !i.p.IsUnprepared() {
-		return nil
-	}
-	return i.p.Do(context.Background(), func(*Owned) error { return i.p.prepareAgain() })
-}
-
 // Partition is the partition as handlers see it.
 func (i *Inline) Partition() *Partition { return i.p }
 

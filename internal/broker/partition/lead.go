@@ -231,18 +231,13 @@ func (p *Partition) propose(c *replica.ISRChange) {
 // too: its compares can never hold again. What merely kept this attempt from being made
 // says nothing of it (R8).
 func isRefusedChange(err error, maybe bool) bool {
-	if errors.Is(err, metastore.ErrUnknownOutcome) {
+	switch {
+	case errors.Is(err, metastore.ErrUnknownOutcome):
 		return false
-	}
-	for _, forAll := range []error{control.ErrRecordChanged, control.ErrNotLeader, control.ErrNotRegistered} {
-		if errors.Is(err, forAll) {
-			return true
-		}
-	}
-	for _, forThis := range []error{metastore.ErrRefused, metastore.ErrUnavailable, control.ErrLeaving} {
-		if errors.Is(err, forThis) {
-			return !maybe
-		}
+	case errors.Is(err, control.ErrRecordChanged), errors.Is(err, control.ErrNotLeader), errors.Is(err, control.ErrNotRegistered):
+		return true
+	case errors.Is(err, metastore.ErrRefused), errors.Is(err, metastore.ErrUnavailable), errors.Is(err, control.ErrLeaving):
+		return !maybe
 	}
 	return false
 }

@@ -91,12 +91,7 @@ func newInlineShard(l *slog.Logger) *shard {
 }
 
 func (s *shard) isStopped() bool {
-	select {
-	case <-s.stop:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(s.stop)
 }
 
 // send queues an event, waiting for room. After an error the event will never run.

@@ -76,10 +76,7 @@ func (q *Queue) Add(key any, replica func() Replica) {
 		q.spawn(q.loop)
 		return
 	}
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(q.wake)
 }
 
 func (q *Queue) loop() {

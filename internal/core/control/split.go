@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/core/meta"
 )
@@ -123,12 +124,7 @@ func (b *batch) add(plan meta.Plan, limits Limits) bool {
 
 // writes reports whether the batch puts anything: a deletion of a prefix might cover it.
 func (b *batch) writes() bool {
-	for _, op := range b.merged.Then {
-		if op.Kind == meta.OpPut {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b.merged.Then, func(op meta.Op) bool { return op.Kind == meta.OpPut })
 }
 
 func (b *batch) plan() meta.Plan {

@@ -13,6 +13,7 @@
 package epoch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -188,13 +189,13 @@ func (h *History) Clear() (changed bool) { return h.cutEntries(0) }
 
 // entriesBelow is the number of entries that start below o.
 func (h *History) entriesBelow(o types.Offset) int {
-	n, _ := slices.BinarySearchFunc(h.entries, o, func(e Entry, o types.Offset) int { return compareOffsets(e.Start, o) })
+	n, _ := slices.BinarySearchFunc(h.entries, o, func(e Entry, o types.Offset) int { return cmp.Compare(e.Start, o) })
 	return n
 }
 
 // entriesAtOrBelow is the number of entries that start at or below o.
 func (h *History) entriesAtOrBelow(o types.Offset) int {
-	n, found := slices.BinarySearchFunc(h.entries, o, func(e Entry, o types.Offset) int { return compareOffsets(e.Start, o) })
+	n, found := slices.BinarySearchFunc(h.entries, o, func(e Entry, o types.Offset) int { return cmp.Compare(e.Start, o) })
 	if found {
 		n++
 	}
@@ -217,14 +218,4 @@ func (h *History) check() {
 		a, b := h.entries[n-2], h.entries[n-1]
 		assert.That(a.Epoch < b.Epoch && a.Start < b.Start, "I-01: entries don't rise: %v", h)
 	}
-}
-
-func compareOffsets(a, b types.Offset) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"cmp"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -103,7 +104,7 @@ func (h *History) EpochForOffset(o types.Offset) (types.LeaderEpoch, bool) {
 // floor is the index of the entry with the largest epoch not above the given one, or -1.
 func (h *History) floor(epoch types.LeaderEpoch) int {
 	n, found := slices.BinarySearchFunc(h.entries, epoch, func(e Entry, epoch types.LeaderEpoch) int {
-		return compareOffsets(types.Offset(e.Epoch), types.Offset(epoch))
+		return cmp.Compare(e.Epoch, epoch)
 	})
 	if found {
 		return n

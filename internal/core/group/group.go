@@ -260,12 +260,7 @@ func (g *group) supports(protocolType string, protocols []Protocol) bool {
 	if protocolType != g.protocolType {
 		return false
 	}
-	for _, p := range protocols {
-		if g.allSupport(p.Name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(protocols, func(p Protocol) bool { return g.allSupport(p.Name) })
 }
 
 func (g *group) allSupport(protocol string) bool {

@@ -67,7 +67,7 @@ func unique[T any](ids []T, compare func(a, b T) int) []T {
 	return slices.CompactFunc(ids, func(a, b T) bool { return compare(a, b) == 0 })
 }
 
-func keysOf[K, V any](ids []K, trees ...tree[K, V]) []K {
+func keysOf[K, V any](trees ...tree[K, V]) (ids []K) {
 	for _, t := range trees {
 		for id := range t.all() {
 			ids = append(ids, id)
@@ -79,14 +79,14 @@ func keysOf[K, V any](ids []K, trees ...tree[K, V]) []K {
 // touchedByEither lists everything that either image holds.
 func touchedByEither(a, b *Image) touched {
 	return touched{
-		topics:        keysOf(nil, a.topics, b.topics),
-		partitions:    keysOf(nil, a.partitions, b.partitions),
-		brokers:       keysOf(nil, a.brokers, b.brokers),
-		mirrors:       keysOf(nil, a.mirrors, b.mirrors),
-		brokerConfigs: keysOf(nil, a.brokerConfigs, b.brokerConfigs),
-		reports:       keysOf(nil, a.reports, b.reports),
-		nodes:         keysOf(nil, a.nodes, b.nodes),
-		drills:        keysOf(nil, a.drills, b.drills),
+		topics:        keysOf(a.topics, b.topics),
+		partitions:    keysOf(a.partitions, b.partitions),
+		brokers:       keysOf(a.brokers, b.brokers),
+		mirrors:       keysOf(a.mirrors, b.mirrors),
+		brokerConfigs: keysOf(a.brokerConfigs, b.brokerConfigs),
+		reports:       keysOf(a.reports, b.reports),
+		nodes:         keysOf(a.nodes, b.nodes),
+		drills:        keysOf(a.drills, b.drills),
 	}
 }
 

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"fmt"
+	"slices"
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
@@ -180,15 +181,7 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 // isDue reports whether an answer belongs to the outstanding question. It is the
 // one place where late answers are dropped.
 func (p *Partition) isDue(t Ticket, phases ...phase) bool {
-	if t != p.ticket {
-		return false
-	}
-	for _, ph := range phases {
-		if p.phase == ph {
-			return true
-		}
-	}
-	return false
+	return t == p.ticket && slices.Contains(phases, p.phase)
 }
 
 // ask moves to a phase that waits, and gives the ticket for its effect.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 
 	"tidemark/internal/core/meta"
@@ -170,9 +171,7 @@ func Abandon(rec *meta.PartitionRecord, r AbandonRequest) (meta.PartitionRecord,
 	if e, ok := r.Own.History.Latest(); ok {
 		seen = append(seen, e.Epoch)
 	}
-	if r.Step == 0 {
-		r.Step = DefaultPromotionStep
-	}
+	r.Step = cmp.Or(r.Step, DefaultPromotionStep)
 	epoch, err := timeline.PromotedEpoch(r.Step, seen...)
 	if err != nil {
 		return meta.PartitionRecord{}, fmt.Errorf("abandon: %w", err)

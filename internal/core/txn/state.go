@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 
 	"tidemark/internal/base/assert"
@@ -156,9 +157,7 @@ func (s *State) End() types.Offset { return s.end }
 
 // Advance tells the state that the log reaches to the offset, with batches of no producer.
 func (s *State) Advance(end types.Offset) {
-	if end > s.end {
-		s.end = end
-	}
+	s.end = max(s.end, end)
 }
 
 // Verdict is the answer of Check: append it, or answer the earlier base offset.
@@ -378,11 +377,7 @@ func (s *State) Open() []Txn { return slices.Clone(s.open) }
 func (s *State) Reset(end types.Offset) {
 	s.Advance(end)
 	s.whole = false
-	for id, p := range s.producers {
-		if !p.txnOpen {
-			delete(s.producers, id)
-		}
-	}
+	maps.DeleteFunc(s.producers, func(_ types.ProducerID, p *producer) bool { return !p.txnOpen })
 }
 
 // Expire removes the producers that have no open transaction and that isExpired selects, and returns their number.

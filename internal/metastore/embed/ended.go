@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"golang.org/x/sys/unix"
+
+	"tidemark/internal/base/clock"
 )
 
 // ending is how an etcd comes to its end where it would end the process: a write to its
@@ -29,12 +31,7 @@ func (e *ending) end(err error) {
 }
 
 func (e *ending) hasCome() bool {
-	select {
-	case <-e.done:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(e.done)
 }
 
 // isNoSpace reports an error of a disk, or a quota, that is full.

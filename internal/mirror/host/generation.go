@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
 
 	"tidemark/internal/core/meta"
@@ -26,10 +27,7 @@ func IsPresent(rec *meta.MirrorRecord, order string, topics ...string) error {
 	if start == "" || start == rec.StartID {
 		return nil
 	}
-	present := rec.StartID
-	if present == "" {
-		present = "none: it was never started"
-	}
+	present := cmp.Or(rec.StartID, "none: it was never started")
 	return fmt.Errorf("mirror %s: %s: the request is for generation %s but the current one is %s, so nothing was changed; check `tidemark mirror status %s`, and repeat the command if it still applies: %w",
 		rec.Name, core.StaleRequest, order, present, rec.Name, status.ErrState)
 }

@@ -11,13 +11,7 @@ import (
 
 // ComparePartitions orders by topic name, then partition number.
 func ComparePartitions(a, b types.TopicPartition) int {
-	if a.Topic != b.Topic {
-		if a.Topic < b.Topic {
-			return -1
-		}
-		return 1
-	}
-	return int(a.Partition) - int(b.Partition)
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 // ComparePartitionIDs orders by topic id, then partition number.

@@ -54,11 +54,3 @@ const partitionsPerTimeout = 20_000
 func ForSize(image *meta.Image, timeout time.Duration) time.Duration {
 	return timeout * time.Duration(1+image.PartitionCount()/partitionsPerTimeout)
 }
-
-// Signal wakes the loop that waits on a channel with a buffer of one, now or after its present round.
-func Signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

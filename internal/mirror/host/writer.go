@@ -62,10 +62,7 @@ func (w *writer) put(changes ...*Change) {
 	w.mu.Lock()
 	w.queue = append(w.queue, changes...)
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(w.wake)
 }
 
 // loop takes what is queued and commits it. It ends with the mirrors; changes

@@ -3,6 +3,7 @@ package mirrorconfig
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/acl"
@@ -82,12 +83,7 @@ func (r aclRule) matches(b acl.Binding) bool {
 // Copies reports whether an entry is copied.
 func (f ACLFilter) Copies(b acl.Binding) bool {
 	some := func(rules []aclRule) bool {
-		for _, r := range rules {
-			if r.matches(b) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(rules, func(r aclRule) bool { return r.matches(b) })
 	}
 	return some(f.include) && !some(f.exclude)
 }

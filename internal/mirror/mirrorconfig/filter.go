@@ -1,6 +1,7 @@
 package mirrorconfig
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -50,9 +51,7 @@ func (f *Filter) Group(name string) bool { return f.groups != nil && f.groups.Ma
 // NewFilter compiles a mirror's RE2 expressions, which match whole names.
 func NewFilter(rec *meta.MirrorRecord) (*Filter, error) {
 	compile := func(what, expr, otherwise string) (*regexp.Regexp, error) {
-		if expr == "" {
-			expr = otherwise
-		}
+		expr = cmp.Or(expr, otherwise)
 		if _, err := regexp.Compile(expr); err != nil {
 			return nil, fmt.Errorf("%w: %s: %q is not an RE2 expression: %w", ErrSpec, what, expr, err)
 		}

@@ -83,8 +83,7 @@ func (o Outcome) PlanID() string {
 
 // RefusedOutcome returns the outcome of a partition that failed with err.
 func RefusedOutcome(tp types.TopicPartition, err error) Outcome {
-	var r *core.Refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*core.Refusal](err); ok {
 		return Outcome{TopicPartition: tp, Reason: r.Reason, Detail: r.Detail}
 	}
 	if errors.As(err, new(*source.Error)) {

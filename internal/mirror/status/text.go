@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -32,10 +33,7 @@ func SpanText(ms int64) string {
 
 // OrNone returns s, or "none" if it is empty.
 func OrNone(s string) string {
-	if s == "" {
-		return "none"
-	}
-	return s
+	return cmp.Or(s, "none")
 }
 
 // OrderText says who ordered a cut. Cuts within the cluster and against the source

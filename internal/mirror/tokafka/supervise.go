@@ -39,10 +39,7 @@ func (svc *Service) Notice(image *meta.Image) {
 		svc.env.Start(svc.supervise)
 		svc.env.Start(func() { svc.remirrored.Run(svc.recovery.CleanUpRoundTrips) })
 	})
-	select {
-	case svc.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(svc.wake)
 }
 
 // routine is work for one version of a return, for one abandoned fence, or for stored passwords.
@@ -57,12 +54,7 @@ type routine struct {
 
 // hasEnded reports whether the routine has returned.
 func (r routine) hasEnded() bool {
-	select {
-	case <-r.done:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(r.done)
 }
 
 // isOutdated reports whether a routine must give way to the one that is due. A return that halts

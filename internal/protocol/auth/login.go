@@ -10,6 +10,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -182,11 +183,6 @@ func (l *Login) succeed(ctx context.Context, id Identity) error {
 // refuse ends the log-in after a while.
 func (l *Login) refuse(ctx context.Context) error {
 	l.failed.Store(true)
-	t := time.NewTimer(l.v.opts.FailureDelay)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = clock.Sleep(ctx, l.v.opts.FailureDelay) // the login fails in any case
 	return errRefused
 }

@@ -1,15 +1,12 @@
 package net
 
-import "time"
+import "tidemark/internal/base/clock"
 
 // releaseAndMute releases a handled request, and pauses the connection if its client has exceeded a quota (KIP-219).
 func (c *conn) releaseAndMute(r *received, failure error) {
 	if failure == nil && r.req.Throttle > 0 {
 		r.releaseMemory()
-		select {
-		case <-time.After(r.req.Throttle):
-		case <-c.reading.Done():
-		}
+		_ = clock.Sleep(c.reading, r.req.Throttle) // ends early with the context
 	}
 	c.release(r)
 }

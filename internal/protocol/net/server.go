@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
@@ -199,14 +200,7 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 
 // rest waits for d; false if the server stopped meanwhile.
 func (s *Server) rest(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return !s.draining.Load()
-	case <-s.ctx.Done():
-		return false
-	}
+	return clock.Sleep(s.ctx, d) == nil && !s.draining.Load()
 }
 
 // Drainer may be implemented by a Handler to learn that the server shuts down,

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -130,10 +131,7 @@ var unfitVersion = regexp.MustCompile(`[^a-zA-Z0-9.-]+`)
 
 func cleanVersion(v string) string {
 	v = strings.Trim(unfitVersion.ReplaceAllString(v, "-"), "-.")
-	if v == "" {
-		return "unknown"
-	}
-	return v
+	return cmp.Or(v, "unknown")
 }
 
 // Config gives the client's settings.
@@ -271,10 +269,7 @@ func (c *Client) checkCluster(address string, resp *kmsg.MetadataResponse) error
 	if c.clusterID == "" {
 		return nil
 	}
-	got := ""
-	if resp.ClusterID != nil {
-		got = *resp.ClusterID
-	}
+	got := text(resp.ClusterID)
 	if got != c.clusterID {
 		return &Error{Kind: ErrOtherCluster, Broker: address, ClusterID: got,
 			Sentence: "cluster " + strconv.Quote(got) + " is at this address; the mirror's source is cluster " + strconv.Quote(c.clusterID)}

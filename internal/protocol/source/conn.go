@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/base/clock"
 )
 
 const (
@@ -86,12 +88,7 @@ type call struct {
 func (k *call) op() string { return fmt.Sprintf("%s v%d", apiOf(k.key).name, k.version) }
 
 func (k *call) isAnswered() bool {
-	select {
-	case <-k.done:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(k.done)
 }
 
 // ask sends a request at the best common version and decodes its answer.

@@ -87,8 +87,7 @@ func dial(ctx context.Context, cfg *Config, address string, p purpose) (*conn, e
 // negotiate asks for the API versions, falling back to version 0 where the broker says so (KIP-511).
 func (c *conn) negotiate(ctx context.Context, softwareVersion string) error {
 	err := c.negotiateAt(ctx, apiOf(18).max, softwareVersion)
-	var se *Error
-	if errors.As(err, &se) && se.Code == CodeUnsupportedVersion {
+	if se, ok := errors.AsType[*Error](err); ok && se.Code == CodeUnsupportedVersion {
 		return c.negotiateAt(ctx, 0, softwareVersion)
 	}
 	return err

@@ -91,8 +91,7 @@ func (e *Error) Unwrap() []error {
 // changing a configuration: unreachable, timed out, closed or garbled, or a
 // Kafka error that Kafka calls retriable.
 func IsRetriable(err error) bool {
-	var se *Error
-	if errors.As(err, &se) && errors.Is(se.Kind, ErrAnswer) {
+	if se, ok := errors.AsType[*Error](err); ok && errors.Is(se.Kind, ErrAnswer) {
 		return isRetriable(se.Code)
 	}
 	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrProtocol) || errors.Is(err, ErrThrottled)
@@ -182,8 +181,7 @@ func protocolError(broker, op, format string, args ...any) error {
 
 // ioError classifies an error of dialling, reading or writing.
 func ioError(broker, op string, err error) error {
-	var se *Error
-	if errors.As(err, &se) {
+	if _, ok := errors.AsType[*Error](err); ok {
 		return err
 	}
 	if errors.Is(err, context.Canceled) {
@@ -205,12 +203,10 @@ func ioError(broker, op string, err error) error {
 // inWords leaves of a network error what the system said: the broker's address
 // is named beside it.
 func inWords(err error) error {
-	var call *os.SyscallError
-	if errors.As(err, &call) {
+	if call, ok := errors.AsType[*os.SyscallError](err); ok {
 		return call.Err
 	}
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
 	return err

@@ -40,15 +40,13 @@ func (c *Client) Groups(ctx context.Context) ([]GroupListing, error) {
 	lists, errs := make([][]GroupListing, len(brokers)), make([]error, len(brokers))
 	var work sync.WaitGroup
 	for i, id := range brokers {
-		work.Add(1)
-		go func() {
-			defer work.Done()
+		work.Go(func() {
 			if lists[i], errs[i] = c.groupsAt(ctx, id); errs[i] == nil {
 				startGrace()
 			} else if ctx.Err() != nil {
 				errs[i] = &Error{Kind: ErrTimeout, Broker: fmt.Sprint("broker ", id), Op: "ListGroups", Sentence: "no response in time"}
 			}
-		}()
+		})
 	}
 	work.Wait()
 	startGrace().Stop()
@@ -82,12 +80,7 @@ func (c *Client) groupsAt(ctx context.Context, id types.BrokerID) ([]GroupListin
 func (c *Client) liveBrokers() []types.BrokerID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ids := make([]types.BrokerID, 0, len(c.brokers))
-	for id := range c.brokers {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
+	return slices.Sorted(maps.Keys(c.brokers))
 }
 
 func (c *Client) setCoordinator(group string, id types.BrokerID) {
@@ -352,10 +345,7 @@ func (g *GroupOffsets) add(topic string, partition int32, offset int64, epoch in
 	if offset < 0 || partition < 0 {
 		return // no commit
 	}
-	o := CommittedOffset{Offset: types.Offset(offset), Epoch: types.LeaderEpoch(epoch)}
-	if metadata != nil {
-		o.Metadata = *metadata
-	}
+	o := CommittedOffset{Offset: types.Offset(offset), Epoch: types.LeaderEpoch(epoch), Metadata: text(metadata)}
 	g.Offsets[types.TopicPartition{Topic: topic, Partition: partition}] = o
 }
 

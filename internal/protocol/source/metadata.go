@@ -137,18 +137,12 @@ func (c *Client) Avoid(brokers []Broker) {
 // metadataFrom checks the answer: names and partitions once each, ids and ports in range.
 func metadataFrom(broker string, resp *kmsg.MetadataResponse) (*Metadata, error) {
 	withGuest := hideGuest(resp)
-	m := &Metadata{Controller: types.BrokerID(resp.ControllerID)}
-	if resp.ClusterID != nil {
-		m.ClusterID = *resp.ClusterID
-	}
+	m := &Metadata{Controller: types.BrokerID(resp.ControllerID), ClusterID: text(resp.ClusterID)}
 	for _, b := range resp.Brokers {
 		if b.Port <= 0 || b.Port > 65535 || b.Host == "" || b.NodeID < 0 {
 			return nil, protocolError(broker, "Metadata", "broker %d has address %q port %d", b.NodeID, b.Host, b.Port)
 		}
-		nb := Broker{ID: types.BrokerID(b.NodeID), Host: b.Host, Port: b.Port}
-		if b.Rack != nil {
-			nb.Rack = *b.Rack
-		}
+		nb := Broker{ID: types.BrokerID(b.NodeID), Host: b.Host, Port: b.Port, Rack: text(b.Rack)}
 		m.Brokers = append(m.Brokers, nb)
 	}
 	seen := make(map[string]bool, len(resp.Topics))
@@ -173,10 +167,7 @@ func metadataFrom(broker string, resp *kmsg.MetadataResponse) (*Metadata, error)
 }
 
 func topicFrom(broker string, rt *kmsg.MetadataResponseTopic) (Topic, error) {
-	t := Topic{ID: rt.TopicID, Internal: rt.IsInternal, Code: Code(rt.ErrorCode)}
-	if rt.Topic != nil {
-		t.Name = *rt.Topic
-	}
+	t := Topic{Name: text(rt.Topic), ID: rt.TopicID, Internal: rt.IsInternal, Code: Code(rt.ErrorCode)}
 	seen := make([]bool, len(rt.Partitions))
 	t.Partitions = make([]Partition, len(rt.Partitions))
 	for _, rp := range rt.Partitions {

@@ -159,7 +159,7 @@ func (a *mirroredAnswers) list(ctx context.Context) (map[string]string, error) {
 	}
 	resp := kr.(*wire.ListClusterMirrorsResponse)
 	if resp.ErrorCode != 0 {
-		return nil, answerError(a.line.name(), "ListClusterMirrors", Code(resp.ErrorCode), textOf(resp.ErrorMessage))
+		return nil, answerError(a.line.name(), "ListClusterMirrors", Code(resp.ErrorCode), text(resp.ErrorMessage))
 	}
 	listed := map[string]string{}
 	for _, m := range resp.Mirrors {
@@ -183,12 +183,12 @@ func (a *mirroredAnswers) describe(ctx context.Context, req *wire.DescribeCluste
 	}
 	resp := kr.(*wire.DescribeClusterMirrorsResponse)
 	if resp.ErrorCode != 0 {
-		return nil, answerError(a.line.name(), opDescribeMirrors, Code(resp.ErrorCode), textOf(resp.ErrorMessage))
+		return nil, answerError(a.line.name(), opDescribeMirrors, Code(resp.ErrorCode), text(resp.ErrorMessage))
 	}
 	for _, m := range resp.Mirrors {
 		switch {
 		case m.ErrorCode != 0:
-			return nil, answerError(a.line.name(), opDescribeMirrors+" of "+m.Name, Code(m.ErrorCode), textOf(m.ErrorMessage))
+			return nil, answerError(a.line.name(), opDescribeMirrors+" of "+m.Name, Code(m.ErrorCode), text(m.ErrorMessage))
 		case m.Name == "":
 			return nil, protocolError(a.line.name(), opDescribeMirrors, "a mirror without a name")
 		case m.SourceClusterID != a.ours:
@@ -196,13 +196,6 @@ func (a *mirroredAnswers) describe(ctx context.Context, req *wire.DescribeCluste
 		}
 	}
 	return resp.Mirrors, nil
-}
-
-func textOf(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
 }
 
 // take adds a mirror's partitions. Of two mirrors that had a partition, the one

@@ -15,9 +15,8 @@ const keyDescribeProducers = 61
 type Producer struct {
 	ID    types.ProducerID
 	Epoch int16
-	// LastAt is the time stamp of its last record, LastSequence that record's sequence; -1 if unknown.
-	LastAt       types.Millis
-	LastSequence int32
+	// LastAt is the time stamp of its last record; -1 if unknown.
+	LastAt types.Millis
 	// Transactional is set if it has begun or ended a transaction in the partition. LastAt includes markers.
 	Transactional bool
 }
@@ -58,7 +57,7 @@ func (c *Client) Producers(ctx context.Context, broker types.BrokerID, list []ty
 			for _, a := range p.ActiveProducers {
 				producers = append(producers, Producer{
 					ID: types.ProducerID(a.ProducerID), Epoch: int16(a.ProducerEpoch),
-					LastAt: types.Millis(a.LastTimestamp), LastSequence: a.LastSequence,
+					LastAt:        types.Millis(a.LastTimestamp),
 					Transactional: a.CoordinatorEpoch >= 0 || a.CurrentTxnStartOffset >= 0,
 				})
 			}

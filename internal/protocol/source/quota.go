@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 )
 
@@ -59,9 +60,7 @@ func (c *Client) FetchAt(ctx context.Context, broker types.BrokerID, p FetchPart
 			return nil, nil, &Error{Kind: ErrThrottled, Op: "Fetch",
 				Sentence: fmt.Sprintf("a quota at the source has withheld %s at offset %d for over %s; raise consumer_byte_rate for the mirror", p.TopicPartition, p.Offset, c.cfg.RequestTimeout)}
 		}
-		select {
-		case <-time.After(a.Throttle):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, a.Throttle) != nil {
 			return nil, nil, ioError("", "Fetch", ctx.Err())
 		}
 	}

@@ -60,12 +60,6 @@ type EpochEnd struct {
 	End   types.Offset
 }
 
-// LeaderHint is what a broker that doesn't lead says about who does (KIP-951).
-type LeaderHint struct {
-	Leader types.BrokerID
-	Epoch  types.LeaderEpoch
-}
-
 // FetchedPartition is one partition of an answer.
 type FetchedPartition struct {
 	types.TopicPartition
@@ -80,7 +74,6 @@ type FetchedPartition struct {
 	// HighWatermark, LastStable and LogStart are types.NoOffset where the source doesn't say.
 	HighWatermark, LastStable, LogStart types.Offset
 	Diverging                           *EpochEnd
-	Leader                              *LeaderHint
 	// Records are whole batches and perhaps the beginning of one more, as received.
 	// They are valid until the answer's last Release.
 	Records []byte
@@ -627,9 +620,6 @@ func fetchedFrom(broker string, asked FetchPartition, rp *kmsg.FetchResponseTopi
 	p := FetchedPartition{
 		TopicPartition: asked.TopicPartition, Asked: asked, Code: Code(rp.ErrorCode),
 		HighWatermark: types.Offset(rp.HighWatermark), LastStable: types.Offset(rp.LastStableOffset), LogStart: types.Offset(rp.LogStartOffset),
-	}
-	if rp.CurrentLeader.LeaderID >= 0 || rp.CurrentLeader.LeaderEpoch >= 0 {
-		p.Leader = &LeaderHint{Leader: types.BrokerID(rp.CurrentLeader.LeaderID), Epoch: types.LeaderEpoch(rp.CurrentLeader.LeaderEpoch)}
 	}
 	if p.Code != 0 {
 		return p

@@ -52,8 +52,7 @@ func tlsError(ctx context.Context, address, host string, err error) error {
 	case ctx.Err() != nil:
 		e.Kind, e.Sentence = ErrTimeout, "no response in time; check that the port uses TLS"
 	default:
-		var ne *net.OpError
-		if errors.As(err, &ne) && !strings.Contains(err.Error(), "tls:") {
+		if _, ok := errors.AsType[*net.OpError](err); ok && !strings.Contains(err.Error(), "tls:") {
 			return ioError(address, "TLS handshake", err)
 		}
 		e.dropped = true

@@ -3,11 +3,14 @@ package source
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 )
@@ -20,9 +23,7 @@ func whileRetriable(ctx context.Context, send func() error) error {
 		if !isControllerBusy(err) || pause > 4*time.Second {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}
@@ -134,10 +135,7 @@ func (w Writer) ConfigsAt(ctx context.Context, broker types.BrokerID, asked Conf
 	req := &kmsg.DescribeConfigsRequest{}
 	for name, configs := range asked {
 		kind, _, _ := configResource(name)
-		r := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
-		for key := range configs {
-			r.ConfigNames = append(r.ConfigNames, key)
-		}
+		r := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: slices.Collect(maps.Keys(configs))}
 		req.Resources = append(req.Resources, r)
 	}
 	resp, err := sendWrite[*kmsg.DescribeConfigsResponse](ctx, w, broker, req)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
@@ -24,9 +25,7 @@ func (u *Uploader) isLost(id catalog.PartitionID, chain *catalog.Chain) bool {
 // runAudits begins soon after the start, because what the last audit found is not stored.
 func (u *Uploader) runAudits(ctx context.Context, interval time.Duration) {
 	for wait := 3 * interval; ; {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, wait) != nil {
 			return
 		}
 		if u.stored.Load() == nil {

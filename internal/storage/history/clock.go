@@ -107,9 +107,7 @@ func (s *Store) rewind(known, now types.Millis) {
 		g.at, g.whole = min(g.at, now), min(g.whole, now)
 	}
 	for key, n := range s.notices {
-		if n.Before > known {
-			n.Before = known
-		}
+		n.Before = min(n.Before, known)
 		n.At, n.Last, s.unsaved[key] = min(n.At, now), min(n.Last, now), true
 	}
 	for _, prefix := range []string{openGapKeys, closedGapKeys} {

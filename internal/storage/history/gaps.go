@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -199,9 +200,5 @@ func (s *Store) expireGaps(before types.Millis) {
 	}
 	s.inbox.mu.Lock()
 	defer s.inbox.mu.Unlock()
-	for mirror := range s.inbox.contacts {
-		if !s.isOn(mirror) {
-			delete(s.inbox.contacts, mirror)
-		}
-	}
+	maps.DeleteFunc(s.inbox.contacts, func(mirror string, _ contact) bool { return !s.isOn(mirror) })
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -174,11 +175,7 @@ func (s *Store) replicaLocked(id meta.PartitionID) *Replica {
 func (s *Store) allReplicas() []*Replica {
 	s.replicasMu.Lock()
 	defer s.replicasMu.Unlock()
-	list := make([]*Replica, 0, len(s.replicas))
-	for _, r := range s.replicas {
-		list = append(list, r)
-	}
-	return list
+	return slices.Collect(maps.Values(s.replicas))
 }
 
 // Attach starts to follow a log, or takes its new record, which must name a mirror.

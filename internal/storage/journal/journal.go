@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -142,10 +143,7 @@ func (j *Journal) Append(line []byte) {
 		j.queue = append(j.queue, line)
 	}
 	j.mu.Unlock()
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(j.wake)
 }
 
 // Close writes what is queued and ends.
@@ -155,10 +153,7 @@ func (j *Journal) Close() {
 	j.closed = true
 	j.mu.Unlock()
 	if !was {
-		select {
-		case j.wake <- struct{}{}:
-		default:
-		}
+		clock.Signal(j.wake)
 	}
 	<-j.done
 }

@@ -201,7 +201,6 @@ func (l *Log) AppendAsFollower(raw []byte, maxEpoch types.LeaderEpoch) (Appended
 	if !changed && !owed {
 		return l.writeRuns(raw[:accepted.Bytes], nil, out)
 	}
-	out.EpochsChanged = changed
 	return l.writeRuns(raw[:accepted.Bytes], &history, out)
 }
 

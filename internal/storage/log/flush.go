@@ -172,13 +172,3 @@ func (l *Log) Flush() error {
 	}
 	return l.EndFlush(j, j.Sync())
 }
-
-// FlushDue (W) says whether flush.messages or flush.ms asks for a flush now.
-// lastFlush is when the caller flushed last.
-func (l *Log) FlushDue(now, lastFlush types.Millis) bool {
-	behind := int64(l.marks.end - l.marks.recovery)
-	if behind <= 0 {
-		return false
-	}
-	return (l.cfg.FlushMessages > 0 && behind >= l.cfg.FlushMessages) || (l.cfg.FlushMs > 0 && now-lastFlush >= l.cfg.FlushMs)
-}

@@ -26,20 +26,6 @@ func TestFlushJobBesideAppends(t *testing.T) {
 	if got := l.RecoveryPoint(); got != 3 || j.Offset() != 3 {
 		t.Fatalf("recovery point %d, job to %d", got, j.Offset())
 	}
-	due := func(messages int64, ms, now types.Millis, want bool) {
-		t.Helper()
-		c := l.Config()
-		c.FlushMessages, c.FlushMs = messages, ms
-		l.UpdateConfig(c)
-		if got := l.FlushDue(now, 0); got != want {
-			t.Errorf("four records behind, %d messages, %d ms, %d ms since the last: due %t", messages, ms, now, got)
-		}
-	}
-	due(0, 0, 1<<40, false)
-	due(4, 0, 0, true)
-	due(5, 0, 1<<40, false)
-	due(0, 1000, 999, false)
-	due(0, 1000, 1000, true)
 	o := options(mem.CrashClone(vfs.CrashConfig{}))
 	o.RecoveryPoint = l.RecoveryPoint()
 	if after, _ := mustOpen(t, o); after.View().LogEnd < 3 {

@@ -91,18 +91,10 @@ func VerifyDir(fsys vfs.FS, dir string) (Report, error) {
 	v.snapshots(names)
 	v.epochs()
 	if slices.Contains(names, PartitionMetadataFile) {
-		v.r.TopicID, err = readTopicID(fsys, dir)
+		v.r.TopicID, err = ReadTopicID(fsys, dir)
 		v.problem(err)
 	}
 	return v.r, nil
-}
-
-func readTopicID(fsys vfs.FS, dir string) (types.TopicID, error) {
-	b, err := vfs.ReadFile(fsys, join(dir, PartitionMetadataFile), 1<<16)
-	if err != nil {
-		return types.TopicID{}, err
-	}
-	return ParsePartitionMetadata(b)
 }
 
 func (v *verifier) problem(err error) {

@@ -68,8 +68,6 @@ type Appended struct {
 	LogStart   types.Offset // log start at that moment, for the Produce answer
 	// AppendTime is the time stamped into the batch with LogAppendTime, else -1.
 	AppendTime types.Millis
-	// EpochsChanged says that the history got a new entry (already synced).
-	EpochsChanged bool
 	// StoppedBy says why a follower append ended before the end of its input:
 	// ErrPartial, ErrEpochFell, ErrEpochAhead, ErrOffsetFell, a *CorruptError
 	// or an error of package batch. nil: all of it went in.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -52,10 +53,7 @@ type sessionPart struct {
 }
 
 func (s *session) wake() {
-	select {
-	case s.news <- struct{}{}:
-	default:
-	}
+	clock.Signal(s.news)
 }
 
 // isCurrent reports whether the call is still its session's latest request.

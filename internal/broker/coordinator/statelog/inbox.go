@@ -1,6 +1,7 @@
 package statelog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -52,9 +53,7 @@ type Inbox[ID ~uint64, R any] struct {
 // NewInbox makes the inbox of a term's loop, in which at most so many requests wait
 // to be taken; 0 means 1024.
 func NewInbox[ID ~uint64, R any](t *Term, most int) *Inbox[ID, R] {
-	if most == 0 {
-		most = defaultQueueLength
-	}
+	most = cmp.Or(most, defaultQueueLength)
 	return &Inbox[ID, R]{term: t, queue: NewQueue[entry[ID, R]](most), waiting: map[ID]*answer[R]{}}
 }
 

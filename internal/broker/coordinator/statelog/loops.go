@@ -3,6 +3,7 @@ package statelog
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -94,10 +95,5 @@ func (s *Loops[L]) Of(partition int32) L {
 func (s *Loops[L]) All() []L {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	all := make([]L, 0, len(s.loops))
-	for _, l := range s.loops {
-		all = append(all, l)
-	}
-	slices.SortFunc(all, func(a, b L) int { return cmp.Compare(a.term().Partition, b.term().Partition) })
-	return all
+	return slices.SortedFunc(maps.Values(s.loops), func(a, b L) int { return cmp.Compare(a.term().Partition, b.term().Partition) })
 }

@@ -30,10 +30,7 @@ func NewQueue[T any](most int) *Queue[T] {
 
 // Tell sees to it that the loop looks.
 func (q *Queue[T]) Tell() {
-	select {
-	case q.News <- struct{}{}:
-	default:
-	}
+	clock.Signal(q.News)
 }
 
 // Put queues an entry, waiting for room. ErrShut, or the context's error.

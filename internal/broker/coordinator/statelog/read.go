@@ -51,10 +51,7 @@ func (t *Term) Load(f func(h *batch.Header, raw []byte) error) (Loaded, error) {
 	}
 	moved := make(chan struct{}, 1)
 	cancel := p.OnProgress(func() {
-		select {
-		case moved <- struct{}{}:
-		default:
-		}
+		clock.Signal(moved)
 	})
 	defer cancel()
 	r := reader{Term: t, log: p, moved: moved}

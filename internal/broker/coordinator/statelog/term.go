@@ -1,6 +1,7 @@
 package statelog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,9 +80,7 @@ type Term struct {
 
 // NewTerm begins a term; Stop ends it.
 func NewTerm(o LogOptions, partition int32, epoch types.LeaderEpoch) *Term {
-	if o.ReloadAfterFailure == 0 {
-		o.ReloadAfterFailure = defaultReloadAfterFailure
-	}
+	o.ReloadAfterFailure = cmp.Or(o.ReloadAfterFailure, defaultReloadAfterFailure)
 	ctx, cancel := context.WithCancel(o.Context)
 	return &Term{
 		Partition: partition, Epoch: epoch, Context: ctx, o: o, cancel: cancel, ready: make(chan struct{}),
@@ -99,12 +98,7 @@ func (t *Term) Stop() { t.cancel() }
 func (t *Term) Ready() <-chan struct{} { return t.ready }
 
 func (t *Term) isReady() bool {
-	select {
-	case <-t.ready:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(t.ready)
 }
 
 // BecomeReady lets requests in. The loop calls it, once its state is loaded.

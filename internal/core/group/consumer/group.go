@@ -127,11 +127,7 @@ func (g *Group) Loaded(now types.Millis) {
 	for _, m := range g.inOrder() {
 		g.dropStrange(m)
 	}
-	for id := range g.targets {
-		if g.members[id] == nil {
-			delete(g.targets, id)
-		}
-	}
+	maps.DeleteFunc(g.targets, func(id string, _ []Partition) bool { return g.members[id] == nil })
 	for _, m := range g.members {
 		if m.Epoch > g.targetEpoch { // the target's epoch is missing: it is computed anew
 			g.targetEpoch, g.epoch = m.Epoch, max(g.epoch, m.Epoch+1)

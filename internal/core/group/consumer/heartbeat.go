@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -89,9 +90,7 @@ func (g *Group) File(env Env, h Heartbeat) (Filed, *Refusal) {
 		answer, refused := g.leave(env, h)
 		return Filed{h: h, leaves: true, answer: answer}, refused
 	}
-	if h.MemberID == "" {
-		h.MemberID = h.FreshMemberID
-	}
+	h.MemberID = cmp.Or(h.MemberID, h.FreshMemberID)
 	if refused := g.admit(h); refused != nil {
 		return Filed{}, refused
 	}

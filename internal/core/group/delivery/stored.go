@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"math"
+	"slices"
 
 	"tidemark/internal/core/types"
 )
@@ -61,10 +62,7 @@ func decode(start types.Offset, stored string) iter.Seq[span] {
 
 // Load returns the partition with a start offset and the result of Encode.
 func Load(start types.Offset, stored string) *Partition {
-	p := &Partition{start: start}
-	for s := range decode(start, stored) {
-		p.spans = append(p.spans, s)
-	}
+	p := &Partition{start: start, spans: slices.Collect(decode(start, stored))}
 	p.normalize()
 	return p
 }

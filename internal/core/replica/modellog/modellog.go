@@ -8,6 +8,7 @@
 package modellog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -111,10 +112,7 @@ func (l *Log) Clone() Log {
 
 // String prints runs of records: 0-2@1a 3@2x, and the log start where it isn't 0.
 func (l *Log) String() string {
-	s := Print(l.Records)
-	if s == "" {
-		s = "empty"
-	}
+	s := cmp.Or(Print(l.Records), "empty")
 	if l.Start > 0 || len(l.Records) == 0 && l.End > 0 {
 		s += fmt.Sprintf(" (start %d, end %d)", l.Start, l.End)
 	}

@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -115,8 +116,5 @@ func quotaChanges(before, after map[meta.QuotaKey]string) (changes []Change) {
 }
 
 func quotaText(value string) string {
-	if value == "" {
-		return "none"
-	}
-	return value
+	return cmp.Or(value, "none")
 }

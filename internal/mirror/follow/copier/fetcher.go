@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,10 +140,7 @@ func (f *fetcher) put(w *want) bool {
 		f.pending[w.c] = w
 	}
 	f.mu.Unlock()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(f.wake)
 	return true
 }
 
@@ -254,9 +252,7 @@ func (f *fetcher) detach(w *want) {
 
 func (f *fetcher) join(tp types.TopicPartition, w *want) {
 	cfg := f.link.Client.Config()
-	if w.bytesMax == 0 {
-		w.bytesMax = cfg.FetchMaxPartitionBytes
-	}
+	w.bytesMax = cmp.Or(w.bytesMax, cfg.FetchMaxPartitionBytes)
 	p := source.FetchPartition{
 		TopicPartition: tp, TopicID: w.c.sourceTopicID(), Offset: w.fetch.Request.Offset,
 		CurrentEpoch: w.fetch.Request.LeaderEpoch, LastEpoch: w.fetch.Request.LastEpoch, MaxBytes: w.bytesMax,

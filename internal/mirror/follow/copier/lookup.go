@@ -43,10 +43,7 @@ func (l *lookups) ask(c *Copier, t core.Ticket) {
 		l.waiting[c] = t
 	}
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(l.wake)
 }
 
 // loop pauses while fetches are suspended: failing the lookups of every partition would delay the failover.

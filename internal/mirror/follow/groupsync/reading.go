@@ -6,7 +6,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 )
 
 // SyncNow asks for a round that also reads the groups' settings.
@@ -14,7 +13,7 @@ func (g *Syncer) SyncNow() {
 	g.mu.Lock()
 	g.askedAt = clock.Now(g.link.Ctx)
 	g.mu.Unlock()
-	host.Signal(g.due)
+	clock.Signal(g.due)
 }
 
 // isAskedFor reports whether SyncNow was called after something was read.

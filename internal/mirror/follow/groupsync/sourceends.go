@@ -54,10 +54,7 @@ func (g *Syncer) noteNewOffsets(ctx context.Context) (hasEnds bool) {
 }
 
 func (g *Syncer) announceEnds() {
-	select {
-	case g.endsRead <- struct{}{}:
-	default:
-	}
+	clock.Signal(g.endsRead)
 }
 
 // readEnds leaves out the partitions whose leaders do not respond.

@@ -114,7 +114,7 @@ func DeletesSooner(key, before, value string) bool {
 	if key == cleanupPolicy {
 		return value != before
 	}
-	return slices.Contains(lifetimeLimits, key) && limit(value) < limit(before)
+	return slices.Contains(lifetimeLimits, key) && Limit(value) < Limit(before)
 }
 
 // anyTopic reports whether a topic other than the broker's own matches. first may be nil.

@@ -95,7 +95,7 @@ func keepsMost(key, a, b string) string {
 		}
 		return a
 	}
-	if limit(b) > limit(a) {
+	if Limit(b) > Limit(a) {
 		return b
 	}
 	return a

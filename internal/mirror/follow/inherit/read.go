@@ -73,7 +73,7 @@ func ValuesOf(inForce map[string]string) Values {
 	}
 	// KIP-937 split this key in two. Kafka 3.6 to 3.9 use it where its successor is unlimited.
 	for _, key := range []string{"log.message.timestamp.before.max.ms", "log.message.timestamp.after.max.ms"} {
-		if values[key] == "" || limit(values[key]) == math.MaxInt64 {
+		if values[key] == "" || Limit(values[key]) == math.MaxInt64 {
 			values[key] = cmp.Or(inForce["log.message.timestamp.difference.max.ms"], values[key])
 		}
 	}
@@ -97,8 +97,8 @@ func (v Values) TopicDefaults() map[string]string {
 	return defaults
 }
 
-// limit parses a limit; no limit is the largest.
-func limit(value string) int64 {
+// Limit parses a limit; no limit is the largest.
+func Limit(value string) int64 {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 0 {
 		return math.MaxInt64

@@ -3,6 +3,7 @@ package metasync
 import (
 	"sync/atomic"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/inherit"
@@ -74,14 +75,14 @@ func (syncer *Syncer) IsUnlisted(sync string) bool {
 }
 
 // Wake asks for a round of discovery now.
-func (syncer *Syncer) Wake() { host.Signal(syncer.woken) }
+func (syncer *Syncer) Wake() { clock.Signal(syncer.woken) }
 
 // SyncNow asks for a round of every sync and an inspection now.
 func (syncer *Syncer) SyncNow() {
 	syncer.configsDue.Store(true)
-	host.Signal(syncer.woken)
-	host.Signal(syncer.inspectDue)
+	clock.Signal(syncer.woken)
+	clock.Signal(syncer.inspectDue)
 	for _, s := range syncer.access {
-		host.Signal(s.due)
+		clock.Signal(s.due)
 	}
 }

@@ -72,8 +72,7 @@ func (syncer *Syncer) currentFaults(image *meta.Image) (faults []topicFault) {
 	}
 	for _, f := range *list {
 		err := f.err
-		var refused *topicRefusal
-		if errors.As(err, &refused) {
+		if _, ok := errors.AsType[*topicRefusal](err); ok {
 			here, found := image.TopicByName(f.topic)
 			if !found {
 				continue // it is made at the next look

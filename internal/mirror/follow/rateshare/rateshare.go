@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/mirror/host"
 )
 
 // Interval is the time between two divisions.
@@ -18,16 +19,9 @@ const Interval = time.Second
 // Unbounded is the demand of a node that would use any share. It is also assumed for one that does not respond.
 const Unbounded = math.MaxInt64
 
-// Throttle is one node's limit for a mirror.
-type Throttle interface {
-	// Usage returns the bytes fetched so far, and whether a fetch has had to wait since the last call.
-	Usage() (bytes int64, limited bool)
-	SetShare(perSecond int64)
-}
-
 // Divider keeps one node's share up to date.
 type Divider struct {
-	Throttle Throttle
+	Throttle *host.Throttle // this node's limit for the mirror
 	// Total returns the mirror's limit, which is not positive if there is none.
 	Total func() int64
 	// Others returns the demand of each other node.

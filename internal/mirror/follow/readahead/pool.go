@@ -96,10 +96,7 @@ func (p *Pool) rangeBytes() int {
 }
 
 func (p *Pool) signal() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(p.wake)
 }
 
 func (p *Pool) free(r *fetchRange) {

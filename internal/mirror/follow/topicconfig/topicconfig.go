@@ -75,7 +75,7 @@ type Difference struct {
 func isHarmless(key, here, atSource string) bool {
 	switch key {
 	case inherit.MinISR:
-		return limit(here) > limit(atSource)
+		return inherit.Limit(here) > inherit.Limit(atSource)
 	case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas": // set by each reassignment
 		return true
 	case "local.retention.ms", "local.retention.bytes": // they decide where records are kept, and not for how long
@@ -140,7 +140,8 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 			text := fmt.Sprintf("%s is %q here and %q at the source because of %s", key, here, value, cause)
 			r.Differences = append(r.Differences, Difference{Key: key, Text: text, Harmless: isHarmless(key, here, value)})
 		}
-		if IsRetention(key) && p.Enforces(key, r.Configs) && limit(here) < math.MaxInt64 && limit(here) <= limit(value) {
+		if IsRetention(key) && p.Enforces(key, r.Configs) &&
+			inherit.Limit(here) < math.MaxInt64 && inherit.Limit(here) <= inherit.Limit(value) {
 			r.Shorter = true
 		}
 	}
@@ -218,15 +219,6 @@ func (p Policy) chosen(key string) (string, bool) {
 	return strconv.FormatInt(value, 10), true
 }
 
-// limit parses a retention limit; no limit is the largest.
-func limit(value string) int64 {
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < 0 {
-		return math.MaxInt64
-	}
-	return n
-}
-
 // inForce returns the source's effective values under today's keys, and which of them are
 // set on the topic itself.
 func inForce(at source.TopicConfigs) (values map[string]string, own map[string]bool) {
@@ -239,7 +231,7 @@ func inForce(at source.TopicConfigs) (values map[string]string, own map[string]b
 	const difference = "message.timestamp.difference.max.ms"
 	if value, ok := values[difference]; ok {
 		for _, key := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
-			if limit(values[key]) == math.MaxInt64 {
+			if inherit.Limit(values[key]) == math.MaxInt64 {
 				values[key], own[key] = value, own[key] || own[difference]
 			}
 		}

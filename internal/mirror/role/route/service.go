@@ -6,6 +6,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,9 +159,7 @@ func (s *Service) Promoted(ctx context.Context, mirror string, topics []string) 
 	if e, ok = s.Node.Image().Mirror(mirror); ok && e.Record.Route != nil && e.Record.Route.Target == meta.RouteStandby {
 		return status.RouteOf(mirror, e.Record.Route)
 	}
-	if why == "" {
-		why = "the mirror had been failed over before"
-	}
+	why = cmp.Or(why, "the mirror had been failed over before")
 	return &status.Route{Target: meta.RouteStandby, State: status.RouteSkipped, Error: why,
 		Message: fmt.Sprintf("The clients' broker addresses were not moved: %s. To move all clients here, run `tidemark mirror route %s --to standby`.", why, mirror)}
 }

@@ -54,8 +54,7 @@ func (s *sides) mayReverse(ctx context.Context) error {
 		return err
 	}
 	_, err = client.Verb(ctx, s.list[0].leader, askReverseLook, body, reverseLook)
-	var refused *source.Error
-	if errors.As(err, &refused) && refused.Code == source.Code(wire.ErrPolicyViolation) {
+	if refused, ok := errors.AsType[*source.Error](err); ok && refused.Code == source.Code(wire.ErrPolicyViolation) {
 		return fmt.Errorf("mirror %s: the source could not become a mirror of this cluster, so nothing was changed: %w: %w", s.name, status.ErrState, err)
 	}
 	return nil

@@ -265,8 +265,7 @@ func (s *sides) returned(ctx context.Context) error {
 		}
 		return err
 	})
-	var refused *core.Refusal
-	if errors.As(err, &refused) {
+	if _, ok := errors.AsType[*core.Refusal](err); ok {
 		return nil
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
@@ -84,10 +85,7 @@ func (d *desk) receive(r takeover.Report, now time.Time) {
 	if len(followed) > 0 { // a guest that starts or leaves reports no topics
 		d.followed = followed
 	}
-	select {
-	case d.arrived <- struct{}{}:
-	default:
-	}
+	clock.Signal(d.arrived)
 }
 
 func (d *desk) newest() report {

@@ -15,15 +15,8 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// ACLStore is the part of Kafka that holds ACLs.
-type ACLStore interface {
-	ACLs(ctx context.Context) ([]source.ACL, error)
-	CreateACLs(ctx context.Context, list []source.ACL) error
-	DeleteACLs(ctx context.Context, list []source.ACL) error
-}
-
 // ACLs lists the ACLs that are not part of a fence.
-func ACLs(ctx context.Context, kafka ACLStore, fences ...*meta.SourceFence) (map[acl.Binding]bool, error) {
+func ACLs(ctx context.Context, kafka source.Writer, fences ...*meta.SourceFence) (map[acl.Binding]bool, error) {
 	listed, err := kafka.ACLs(ctx)
 	present := map[acl.Binding]bool{}
 	for _, a := range aclfence.Without(listed, fences...) {
@@ -35,7 +28,7 @@ func ACLs(ctx context.Context, kafka ACLStore, fences ...*meta.SourceFence) (map
 // ChangeACLs adds denials first and removes them last, and confirms the result. ACLs on the cluster
 // follow all others, in one request each way: under allow.everyone.if.no.acl.found, any one of them
 // takes the right to change ACLs from everyone whom it does not name.
-func ChangeACLs(ctx context.Context, kafka ACLStore, add, remove []acl.Binding) error {
+func ChangeACLs(ctx context.Context, kafka source.Writer, add, remove []acl.Binding) error {
 	if len(add)+len(remove) == 0 {
 		return nil
 	}
@@ -78,7 +71,7 @@ func ChangeACLs(ctx context.Context, kafka ACLStore, add, remove []acl.Binding) 
 
 // RevertACLs removes ACLs that may have been added. It sends the request even if no broker shows
 // them yet, and then tolerates a refusal, because Kafka may have refused to add them too.
-func RevertACLs(ctx context.Context, kafka ACLStore, added []acl.Binding) error {
+func RevertACLs(ctx context.Context, kafka source.Writer, added []acl.Binding) error {
 	err := ChangeACLs(ctx, kafka, nil, added)
 	if !kafkaadmin.IsRefusal(err) {
 		return err

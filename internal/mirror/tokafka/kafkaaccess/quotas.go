@@ -13,14 +13,8 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// QuotaStore is the part of Kafka that holds client quotas.
-type QuotaStore interface {
-	Quotas(ctx context.Context) ([]source.Quota, error)
-	AlterQuotas(ctx context.Context, changes []source.QuotaAlteration, validateOnly bool) error
-}
-
 // Quotas lists Kafka's quotas of the kinds that Tidemark has too.
-func Quotas(ctx context.Context, kafka QuotaStore) (map[meta.QuotaKey]string, error) {
+func Quotas(ctx context.Context, kafka source.Writer) (map[meta.QuotaKey]string, error) {
 	listed, err := kafka.Quotas(ctx)
 	values := map[meta.QuotaKey]string{}
 	for _, q := range listed {
@@ -39,18 +33,18 @@ func Quotas(ctx context.Context, kafka QuotaStore) (map[meta.QuotaKey]string, er
 }
 
 // CheckQuotas asks whether Kafka would accept sorted changes.
-func CheckQuotas(ctx context.Context, kafka QuotaStore, changes []meta.QuotaChange) error {
+func CheckQuotas(ctx context.Context, kafka source.Writer, changes []meta.QuotaChange) error {
 	return alterQuotas(ctx, kafka, changes, true)
 }
 
 // SetQuotas makes sorted changes.
-func SetQuotas(ctx context.Context, kafka QuotaStore, changes []meta.QuotaChange) error {
+func SetQuotas(ctx context.Context, kafka source.Writer, changes []meta.QuotaChange) error {
 	return alterQuotas(ctx, kafka, changes, false)
 }
 
 // RevertQuotas takes sorted changes back, apart from quotas that somebody has given a third value
 // since. Like RevertACLs, it also covers changes that no broker shows yet.
-func RevertQuotas(ctx context.Context, kafka QuotaStore, changes []meta.QuotaChange) error {
+func RevertQuotas(ctx context.Context, kafka source.Writer, changes []meta.QuotaChange) error {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -72,7 +66,7 @@ func RevertQuotas(ctx context.Context, kafka QuotaStore, changes []meta.QuotaCha
 }
 
 // alterQuotas removes a quota whose new value is empty. Kafka takes each entity once per request.
-func alterQuotas(ctx context.Context, kafka QuotaStore, changes []meta.QuotaChange, validateOnly bool) error {
+func alterQuotas(ctx context.Context, kafka source.Writer, changes []meta.QuotaChange, validateOnly bool) error {
 	var entries []source.QuotaAlteration
 	for i, c := range changes {
 		if i == 0 || changes[i-1].User != c.User || changes[i-1].Client != c.Client {

@@ -9,16 +9,11 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// UserStore is the part of Kafka that holds SCRAM credentials.
-type UserStore interface {
-	AlterUsers(ctx context.Context, set []source.ScramUpsertion, remove []source.ScramDeletion) error
-}
-
 // scramMechanisms are in the order of Kafka's codes, which begin at 1.
 var scramMechanisms = []string{meta.ScramSHA256, meta.ScramSHA512}
 
 // SetUsers gives Kafka credentials, which must have their salted passwords.
-func SetUsers(ctx context.Context, kafka UserStore, credentials []meta.ScramRecord) error {
+func SetUsers(ctx context.Context, kafka source.Writer, credentials []meta.ScramRecord) error {
 	for i, mechanism := range scramMechanisms { // a request may name each user only once
 		var set []source.ScramUpsertion
 		for _, c := range credentials {
@@ -38,7 +33,7 @@ func SetUsers(ctx context.Context, kafka UserStore, credentials []meta.ScramReco
 }
 
 // RemoveUsers removes those of the credentials that Kafka has.
-func RemoveUsers(ctx context.Context, kafka UserStore, ids []meta.ScramID) error {
+func RemoveUsers(ctx context.Context, kafka source.Writer, ids []meta.ScramID) error {
 	for i, mechanism := range scramMechanisms {
 		var remove []source.ScramDeletion
 		for _, id := range ids {

@@ -112,10 +112,7 @@ func (l *Ledger) Changed() {
 
 // Wake makes Run compare the vault with the newest image. It does not block.
 func (l *Ledger) Wake() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	clock.Signal(l.wake)
 }
 
 const (

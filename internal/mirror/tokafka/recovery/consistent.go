@@ -58,10 +58,7 @@ func (svc *Service) noticeConsistent(entries []vault.Entry) {
 		return
 	}
 	svc.watching.Do(func() { svc.env.Start(svc.watchConsistent) })
-	select {
-	case svc.consistentWake <- struct{}{}:
-	default:
-	}
+	clock.Signal(svc.consistentWake)
 }
 
 // consistentStep identifies a comparison of an entry with its log. watchConsistent makes one comparison while the partition is

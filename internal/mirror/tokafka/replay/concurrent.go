@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 )
 
@@ -81,10 +82,8 @@ func (k *keyIndex) catchUp(ctx context.Context, d destination) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("producer %d has written keys of the entry in a transaction that is still open", producer)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(transactionPoll):
+		if err := clock.Sleep(ctx, transactionPoll); err != nil {
+			return err
 		}
 		err = k.readOn(ctx, d)
 	}

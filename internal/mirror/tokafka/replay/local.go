@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
@@ -182,10 +183,8 @@ func (w *localWriter) flush(ctx context.Context) error {
 		if !errors.Is(err, errUndecided) || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(transactionPoll):
+		if err := clock.Sleep(ctx, transactionPoll); err != nil {
+			return err
 		}
 	}
 }

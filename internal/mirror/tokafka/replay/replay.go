@@ -19,6 +19,7 @@ package replay
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -208,9 +209,7 @@ type origin struct {
 
 // Run writes the entry's records that the destination does not have.
 func Run(ctx context.Context, r Request) (Result, error) {
-	if r.Topic == "" {
-		r.Topic = r.Entry.Topic
-	}
+	r.Topic = cmp.Or(r.Topic, r.Entry.Topic)
 	out := Result{Entry: r.Entry.ID, Topic: r.Topic, Partition: r.Partition, DryRun: r.DryRun, FirstOffset: types.NoOffset, LastOffset: types.NoOffset}
 	if r.Entry.DamagedBytes > 0 {
 		return out, fmt.Errorf("entry %s holds %d bytes that are not a complete batch: export it with --format segments to inspect them", r.Entry.ID, r.Entry.DamagedBytes)

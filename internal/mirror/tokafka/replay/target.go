@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
@@ -81,10 +82,8 @@ func (t *target) awaitReplicated(ctx context.Context) error {
 		if time.Since(began) > responseTime {
 			return fmt.Errorf("%s-%d has records that are not replicated; check that it has enough in-sync replicas", t.topic, t.partition)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(scanWait):
+		if err := clock.Sleep(ctx, scanWait); err != nil {
+			return err
 		}
 		if now := t.logEnd(ctx); now != types.NoOffset {
 			logEnd = min(logEnd, now) // an election may have truncated the log

@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/base/clock"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/txn/txnlog"
 )
 
@@ -65,7 +64,7 @@ func (f *Follower) CatchUp(ctx context.Context) error {
 		if err := clock.Sleep(ctx, lastReadPoll); err != nil {
 			return err
 		}
-		host.Signal(f.due)
+		clock.Signal(f.due)
 	}
 }
 

@@ -271,10 +271,7 @@ func (r *Reader) SettledAt(fetched types.Millis, undated map[types.TopicPartitio
 
 // SampleNow asks for a sample before the interval is over.
 func (r *Reader) SampleNow() {
-	select {
-	case r.due <- struct{}{}:
-	default:
-	}
+	clock.Signal(r.due)
 }
 
 // CatchUp takes a new sample, and reads the offsets topic up to it at the leaders that respond.
@@ -373,8 +370,5 @@ func (r *Reader) keepKeys(logs ...*txnhistory.Log) {
 
 // checkpointSoon saves a change that a crash must not undo while the source is down.
 func (r *Reader) checkpointSoon() {
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	clock.Signal(r.changed)
 }

@@ -125,10 +125,7 @@ func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) b
 }
 
 func (s *sampler) wakeFetches() {
-	select {
-	case s.sampled <- struct{}{}:
-	default:
-	}
+	clock.Signal(s.sampled)
 }
 
 // tick returns a time later than any taken before: within one millisecond there is no order.

@@ -10,7 +10,6 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -35,19 +34,11 @@ type Coordinator interface {
 	WriteMarker(ctx context.Context, m transactions.Marker, tp types.TopicPartition) wire.ErrCode
 }
 
-// Producers knows the producers of the mirrors' sources; see package adopter.
-type Producers interface {
-	Instances(ctx context.Context, mirror string, final bool) (adopter.Instances, error)
-	Evidence(ctx context.Context, p adoption.Producer) (*adoption.Evidence, error)
-	Policy(rec *meta.MirrorRecord) adoption.Policy
-	Ended(id string, m *transaction.Metadata)
-}
-
 // Deps is all that the service uses.
 type Deps struct {
 	Node        Node
 	Coordinator Coordinator
-	Producers   Producers
+	Producers   *adopter.Service // knows the producers of the mirrors' sources
 	Peers       *peer.Router
 	LedHere     func(*meta.Image, func(*meta.Topic, *meta.Partition) bool) []host.LedPartition
 	Emit        func(status.Event)

@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"tidemark/internal/base/clock"
 )
 
 const (
@@ -40,10 +42,8 @@ func (b *s3Bucket) do(ctx context.Context, patience time.Duration, try attempt) 
 	err = once(ctx, client, try)
 	giveUp := time.Now().Add(patience)
 	for pause := 50 * time.Millisecond; isTransient(err) && time.Until(giveUp) > pause; pause = min(2*pause, 10*time.Second) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, pause); err != nil {
+			return err
 		}
 		err = once(ctx, client, try)
 	}

@@ -3,6 +3,7 @@ package tasks
 import (
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
@@ -27,12 +28,7 @@ type backgroundFetch struct {
 }
 
 func (f *backgroundFetch) isDone() bool {
-	select {
-	case <-f.done:
-		return true
-	default:
-		return false
-	}
+	return clock.IsClosed(f.done)
 }
 
 // readBack reads a partition at Kafka while the copy keeps writing, so that the link is busy in both directions.
