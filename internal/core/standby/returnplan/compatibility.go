@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
 )
 
 // The broker configs of Kafka that can reject what this cluster accepts.
@@ -60,6 +61,11 @@ func Excludes(key string, limit, value int64) bool {
 func (c *Compatibility) rejects(key string, value int64) bool {
 	limit, isKnown := c.Limits[key]
 	return isKnown && Excludes(key, limit.Kafka, value)
+}
+
+// longestTransaction returns how long before its marker a transaction at Kafka can have begun.
+func (c *Compatibility) longestTransaction() types.Millis {
+	return max(LongestTransactionMs, types.Millis(c.Limits[MaxTransactionTimeout].Kafka))
 }
 
 func (c *Compatibility) isStricter(key string) bool { return c.rejects(key, c.Limits[key].Here) }

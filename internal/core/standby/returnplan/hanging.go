@@ -66,7 +66,7 @@ func planHanging(p *Planning) (open Open, undecided []string) {
 func planOpen(p *Planning, t OpenTransaction) (mayEnd bool) {
 	d, shown := p.Draft, t.HangingTransaction
 	partition := types.TopicPartition{Topic: t.Topic, Partition: t.Partition}.String()
-	overdue := p.Facts.Now-t.LastAt > LongestTransactionMs
+	overdue := p.Facts.Now-t.LastAt > p.Facts.Compatibility.longestTransaction()
 	obstacle := ""
 	if !d.Kafka.TakesMarkers {
 		obstacle = d.Lacks(acl.ClusterAction, "the cluster")

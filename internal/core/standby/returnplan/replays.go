@@ -91,9 +91,8 @@ func findCommits(p *Planning, facts []writeback.TopicFacts) (commits writeback.C
 	}
 	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
 	// Nor does it list those that have expired there since they wrote a tail.
-	question := CommitQuestion{
-		Groups: slices.Clone(groups.AtKafka), Since: cmp.Or(tails.FirstCommitAt, p.Facts.Now) - LongestTransactionMs,
-	}
+	since := cmp.Or(tails.FirstCommitAt, p.Facts.Now) - p.Facts.Compatibility.longestTransaction()
+	question := CommitQuestion{Groups: slices.Clone(groups.AtKafka), Since: max(since, 0)}
 	for _, name := range groups.Names {
 		mayBeUnlisted := hasProducers || d.Permissions.Needed[OnGroup(name)] != nil
 		if mayBeUnlisted && !planrecord.Has(groups.AtKafka, name) {

@@ -43,3 +43,15 @@ func TestNoTailIsDeliveredByDefaultWhileAFlinkJobMayHaveRun(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetCommitsAreReadBackToTheLongestTransaction(t *testing.T) {
+	const hour, firstMarker = 3_600_000, 10 * 3_600_000
+	s := newReadSite(60)
+	s.Groups.AtKafka, s.request.Rebuild = []string{"g"}, []string{"t"}
+	s.target.Surveys[0].Writers = writeback.TailWriters{Producers: []types.ProducerID{7}, FirstCommitAt: firstMarker}
+	s.Compatibility.Limits = map[string]Limit{MaxTransactionTimeout: {Here: hour, Kafka: hour}}
+	s.plan()
+	if _, isAsked := s.Known.Commits.Get(CommitQuestion{Groups: []string{"g"}, Since: firstMarker - hour}); !isAsked {
+		t.Errorf("the plan has asked for %v", s.Known.Commits)
+	}
+}

@@ -40,7 +40,8 @@ type applicationFacts struct {
 
 func (p *restorePlanner) readApplicationFacts(ctx context.Context, present kafkastate.Groups) *applicationFacts {
 	p.progress.begin(stepCommits)
-	f := &applicationFacts{plan: p, present: present, since: p.to.At - returnplan.LongestTransactionMs,
+	longest := max(returnplan.LongestTransactionMs, types.Millis(p.env.Config.Transactions.MaxTimeoutMs)) // the source's is inherited
+	f := &applicationFacts{plan: p, present: present, since: p.to.At - longest,
 		transactors: kafkastate.Transactors{}, read: map[string]bool{}}
 	f.unlisted = f.transactors.Read(ctx, p.kafka)
 	if p.hasAdmin { // the mirror's user may be able to read more
