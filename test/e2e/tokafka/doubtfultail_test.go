@@ -261,12 +261,23 @@ func TestWhatKafkaAcceptsAfterAnAbortedRebuildStaysOwedIfItsTopicIsDeleted(t *te
 }
 
 func TestADeliveryKnowsKafkasDefaultRetentionWithoutItsBrokersSettings(t *testing.T) {
+	wantOldTailLeft(t, true)
+}
+
+// Kafka shows no synonym for a default in hours or minutes.
+func TestATailWaitsIfKafkaHidesItsDefaultRetention(t *testing.T) { wantOldTailLeft(t, false) }
+
+// wantOldTailLeft returns a tail that is older than a default retention, as a user who may not read the brokers' settings.
+func wantOldTailLeft(t *testing.T, showsSynonyms bool) {
 	inBubble(t, layout{kafka: map[string]string{"log.retention.check.interval.ms": "86400000"}}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, nil)
 		p.startMirror("orders")
 		p.failOver()
 		p.kafka.produceAt("orders", "tail", time.Now().Add(-2*time.Hour))
 		respondTo(p, kmsg.DescribeConfigs, func(r *kmsg.DescribeConfigsRequest) kmsg.Response {
+			if !showsSynonyms && r.IncludeSynonyms && slices.Equal(r.Resources[0].ConfigNames, []string{"retention.ms"}) {
+				return r.ResponseKind()
+			}
 			if len(r.Resources) == 0 || r.Resources[0].ResourceType != kmsg.ConfigResourceTypeBroker {
 				return nil
 			}

@@ -42,7 +42,14 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	if err := d.addKafkaRetention(ctx, parts); err != nil {
 		return err
 	}
-	results, err := d.deliverAlone(ctx, parts)
+	var results []tasks.Result
+	if slices.ContainsFunc(parts, d.lacksRetention) { // all wait, because a transaction can span any of them
+		for _, p := range parts {
+			results = append(results, tasks.Result{TopicPartition: p.TopicPartition, Undelivered: whyRetentionUnknown})
+		}
+	} else {
+		results, err = d.deliverAlone(ctx, parts)
+	}
 	if err != nil {
 		return err
 	}
@@ -54,6 +61,13 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 		r.Delivered = true
 		recordDelivery(r, results, delivered)
 	})
+}
+
+const whyRetentionUnknown = "Kafka's default retention might delete them at once, and is hidden without DescribeConfigs on the cluster"
+
+// lacksRetention reports whether a part's retention.ms after the return is unknown.
+func (d *returnDriver) lacksRetention(p tasks.Part) bool {
+	return p.KafkaRetention == 0 && writeback.Values(d.Ret.Topic(p.Topic).Settings, writeback.After)[writeback.RetentionMs] == nil
 }
 
 // defaultRetention returns "" if Kafka hides it. A topic shows it only if the brokers set it in milliseconds.
