@@ -18,7 +18,8 @@ func (m *Mirrors) cutoverMirrorOf(name string) *cutovercopy.Mirror {
 	}
 	return &cutovercopy.Mirror{
 		Link: r.link, SuspendFetches: r.copiers.SuspendFetches, MayBeTransactional: r.history.MayBeTransactional,
-		SyncGroups: func(ctx context.Context) error { return r.groups.SyncFinal(ctx, false) },
+		LatestOffsets: r.groups.Latest,
+		SyncGroups:    func(ctx context.Context) error { return r.groups.SyncFinal(ctx, false) },
 		IsInput: func(topic string) bool {
 			return len(status.GroupsOn(r.history.TransactionalGroups(), []string{topic})) > 0
 		},

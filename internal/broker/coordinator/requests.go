@@ -166,7 +166,7 @@ func (c *Coordinator) Offset(ctx context.Context, groupID string, tps []types.To
 	entries := make([]group.OffsetEntry, len(tps))
 	mustWait := false
 	code := c.home(groupID).look(ctx, func(t *group.Table) {
-		mustWait = t.HasConsumers(groupID) && slices.ContainsFunc(tps, c.awaitsPoint)
+		mustWait = t.HasConsumers(groupID) && slices.ContainsFunc(tps, c.awaitsPoint) || slices.ContainsFunc(tps, c.awaitsCutover)
 		for i, tp := range tps {
 			entries[i] = group.OffsetEntry{TopicPartition: tp, Committed: group.Committed{
 				Offset: types.NoOffset, LeaderEpoch: types.NoLeaderEpoch,

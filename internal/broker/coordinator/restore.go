@@ -86,6 +86,16 @@ func (c *Coordinator) Positions(ctx context.Context, groupID string) (map[types.
 // pointWait bounds how long a partition that cannot be promoted keeps its consumers from their other partitions.
 const pointWait types.Millis = 60_000
 
+// awaitsCutover reports whether a failover is taking a topic back to a return's cutover. Its groups have no positions meanwhile.
+func (c *Coordinator) awaitsCutover(tp types.TopicPartition) bool {
+	for e := range c.o.Image().Mirrors() {
+		if e.Record.IsTakingBack(tp.Topic) {
+			return true
+		}
+	}
+	return false
+}
+
 // awaitsPoint reports whether a consistent failover is about to promote a partition. A member that began to read now
 // could get records that are about to be truncated, and a transaction could outlast the eviction of its member.
 func (c *Coordinator) awaitsPoint(tp types.TopicPartition) bool {

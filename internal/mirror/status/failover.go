@@ -7,6 +7,7 @@ import (
 
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 )
 
@@ -24,6 +25,8 @@ type FailoverOrder struct {
 	// NoConsistent promotes at the log ends even if the topics have transactions.
 	NoConsistent bool
 	GroupsAhead  GroupsAhead
+	// Cutover is filled in by the failover itself, if it takes topics back to a return's cutover.
+	Cutover setback.Cutover
 	// Usable, if set, is called when applications can work before the failover is complete.
 	Usable func()
 }

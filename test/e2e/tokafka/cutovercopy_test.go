@@ -92,7 +92,12 @@ func (p *pair) silenceKafka() {
 
 func (b *node) failOver(topics ...string) status.Status {
 	b.t.Helper()
-	st, err := b.Mirrors().Failover(b.t.Context(), mirror, topics)
+	return b.failOverWith(status.FailoverOrder{Topics: topics})
+}
+
+func (b *node) failOverWith(order status.FailoverOrder) status.Status {
+	b.t.Helper()
+	st, err := b.Mirrors().FailoverOf(b.t.Context(), mirror, order)
 	check(b.t, err)
 	for _, n := range st.Findings {
 		if n.Severity == note.Blocker || n.Code == "cutover-unavailable" {
@@ -240,6 +245,15 @@ func (p *pair) starveMirror(isStarved func(types.TopicPartition) bool) {
 
 // starve makes every fetch of some partitions fail at Kafka, until feedMirror.
 func (p *pair) starve(isStarved func(types.TopicPartition) bool) {
+	p.changeFetches(func(tp types.TopicPartition, fetched *kmsg.FetchResponseTopicPartition) {
+		if isStarved(tp) {
+			fetched.ErrorCode, fetched.RecordBatches = kerr.KafkaStorageError.Code, nil
+		}
+	})
+}
+
+// changeFetches edits Kafka's responses, until feedMirror.
+func (p *pair) changeFetches(change func(types.TopicPartition, *kmsg.FetchResponseTopicPartition)) {
 	kafka := p.kafka.Broker
 	var version atomic.Int32
 	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
@@ -260,9 +274,7 @@ func (p *pair) starve(isStarved func(types.TopicPartition) bool) {
 				t.Topic = topic.Record.Name
 			}
 			for i := range t.Partitions {
-				if isStarved(types.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}) {
-					t.Partitions[i].ErrorCode, t.Partitions[i].RecordBatches = kerr.KafkaStorageError.Code, nil
-				}
+				change(types.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}, &t.Partitions[i])
 			}
 		}
 		return response.AppendTo(slices.Clone(body[:header]))
@@ -322,7 +334,8 @@ func TestOnlyATopicThatIsBehindGoesBackToTheCutover(t *testing.T) {
 		check(t, err)
 		wantText(t, preview.Message, "would be restored as they were at the cutover: orders.")
 
-		wantText(t, p.here.failOver().Message, "Up to 1 record that Kafka accepted after the cutover")
+		st := p.here.failOverWith(status.FailoverOrder{GroupsAhead: status.GroupsSkip})
+		wantText(t, st.Message, "Up to 1 record that Kafka accepted after the cutover")
 		p.here.wantRecords("orders", "a")
 		p.here.wantOffset("readers", "orders", 1)
 		p.here.wantRecords("other", "a", "newer")
@@ -346,7 +359,7 @@ func TestATopicThatGoesBackToTheCutoverKeepsItsNewPartitions(t *testing.T) {
 			return topic.Record.Partitions > added
 		})
 		p.silenceKafka()
-		wantText(t, p.here.failOver().Message, "A group that began then has no position in them.")
+		p.here.failOverWith(status.FailoverOrder{GroupsAhead: status.GroupsSkip})
 		if topic, _ := p.here.Image().TopicByName("orders"); topic.Record.Partitions != added+1 {
 			t.Fatalf("the topic has %d partitions", topic.Record.Partitions)
 		}

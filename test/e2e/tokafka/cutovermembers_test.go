@@ -2,6 +2,8 @@ package tokafka
 
 import (
 	"testing"
+
+	"tidemark/internal/mirror/status"
 )
 
 func TestAGroupWithMembersGetsItsPositionOfTheCutover(t *testing.T) {
@@ -9,7 +11,7 @@ func TestAGroupWithMembersGetsItsPositionOfTheCutover(t *testing.T) {
 		p.returnWithOneBehind(func(topic string) { p.kafka.produce(topic, "newer") })
 		p.silenceKafka()
 		p.here.joinClassic("readers")
-		p.here.failOver()
+		p.here.failOverWith(status.FailoverOrder{GroupsAhead: status.GroupsReread})
 		p.here.wantOffset("readers", "orders", 1)
 	})
 }

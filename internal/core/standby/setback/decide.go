@@ -77,6 +77,8 @@ type Evidence struct {
 	Exempt map[string]bool
 	// Logs lacks the partitions whose leaders have not responded.
 	Logs map[types.TopicPartition]Range
+	// Cutover has the topics whose offsets are left to a take-back, and the floors of the others.
+	Cutover Cutover
 }
 
 // Setback moves groups to the offsets that count.
@@ -142,7 +144,7 @@ func (p Plan) Decide(e Evidence) Decision {
 	}
 	for _, l := range e.Local {
 		latest, isKnown := safe.latest[l.Key]
-		if !isKnown || e.Exempt[l.Group] {
+		if !isKnown || e.Exempt[l.Group] || safe.isPending(l.Key) {
 			continue
 		}
 		safe.takeOver(l, latest)
@@ -185,6 +187,11 @@ func newDraft(e Evidence, causes []Stale) *draft {
 	return d
 }
 
+func (d *draft) isPending(key Key) bool {
+	_, found := d.evidence.Cutover.Pending[key.Topic]
+	return found
+}
+
 // counts leaves out the exempt groups, and what a node says about a group that only other nodes had read.
 func (d *draft) counts(name string, r Reading, all []Reading) bool {
 	knows := func(r Reading) bool {
@@ -211,7 +218,7 @@ func (d *draft) goBack(readings []Reading) {
 		// All records of a log that was still empty are newer than the time.
 		log, isKnown := d.evidence.Logs[c.TopicPartition]
 		wasEmpty := isKnown && log.EmptyUntil >= d.At
-		if c.To < 0 && !wasEmpty {
+		if _, hasFloor := d.evidence.Cutover.Floors[c.Key]; c.To < 0 && !wasEmpty && !hasFloor {
 			c.To = c.First
 			if c.First > log.Start {
 				d.New = append(d.New, c.Group)
@@ -234,7 +241,7 @@ func (d *draft) restartUndated(readings []Reading) {
 	}
 	for _, key := range undated {
 		_, isDecided := d.changes[key]
-		if isDecided || d.evidence.Exempt[key.Group] {
+		if isDecided || d.evidence.Exempt[key.Group] || d.isPending(key) {
 			continue
 		}
 		if _, isKnown := d.evidence.Logs[key.TopicPartition]; !isKnown {
@@ -242,7 +249,8 @@ func (d *draft) restartUndated(readings []Reading) {
 			continue
 		}
 		d.lower(Change{Key: key, From: d.latest[key].Offset, To: types.NoOffset, Metadata: d.latest[key].Metadata})
-		if _, goesBack := d.changes[key]; goesBack {
+		_, hasFloor := d.evidence.Cutover.Floors[key]
+		if _, goesBack := d.changes[key]; goesBack && !hasFloor {
 			d.Undated = append(d.Undated, key.Group)
 		}
 	}
@@ -250,6 +258,9 @@ func (d *draft) restartUndated(readings []Reading) {
 
 // lower adds a change, unless the promotion lowers the offset as far.
 func (d *draft) lower(c Change) {
+	if d.isPending(c.Key) {
+		return
+	}
 	if log, isKnown := d.evidence.Logs[c.TopicPartition]; isKnown {
 		c.From = min(c.From, log.End)
 	}
@@ -262,6 +273,9 @@ func (d *draft) lower(c Change) {
 // withinLog keeps a consumer from resetting its position, perhaps to the end.
 func (d *draft) withinLog(c Change) Change {
 	to := c.To
+	if floor, exists := d.evidence.Cutover.Floors[c.Key]; exists {
+		to = max(to, floor)
+	}
 	if log, isKnown := d.evidence.Logs[c.TopicPartition]; isKnown {
 		to = min(max(to, log.Start), log.End)
 	}

@@ -44,20 +44,25 @@ type committed struct {
 	InUse []string `json:"inUse,omitempty"`
 }
 
-// commitPositions gives the groups their positions of the cutover. A share group's are its start offsets.
-// If the mirror's topics stay, it only raises positions, to their offsets at Kafka. It returns the groups that have members.
-func (s *Service) commitPositions(ctx context.Context, mirror string, copies []*meta.CutoverCopy, stored listing, inMirror bool,
-) (inUse []string, faults error) {
-	left := map[string][]position{}
+// positions returns the groups' positions at the cutover, with inMirror as Kafka's offsets. A share group's are its start offsets.
+func (l listing) positions(copies []*meta.CutoverCopy, inMirror bool) map[string][]position {
+	byGroup := map[string][]position{}
 	for _, c := range copies {
-		for _, o := range stored.positionsOf(c) {
+		for _, o := range l.positionsOf(c) {
 			p := position{types.TopicPartition{Topic: c.Plan.Name, Partition: o.Partition}, min(o.Offset, c.Ends[o.Partition]), o.Metadata}
 			if shifts := c.Plan.Partitions[o.Partition].Map; inMirror && len(shifts) > 0 {
 				p.Offset, p.Metadata = shifts.Position(p.Offset), group.PortableMetadata(p.Metadata)
 			}
-			left[o.Group] = append(left[o.Group], p)
+			byGroup[o.Group] = append(byGroup[o.Group], p)
 		}
 	}
+	return byGroup
+}
+
+// commitPositions gives groups their positions, and returns those that have members. If the mirror's topics stay, it only
+// raises positions.
+func (s *Service) commitPositions(ctx context.Context, mirror string, left map[string][]position, inMirror bool,
+) (inUse []string, faults error) {
 	for some := range slices.Chunk(slices.Sorted(maps.Keys(left)), groupsPerCommit) {
 		request := commitRequest{request: requestFor(s.Env, nil), Groups: map[string][]position{}, Raise: inMirror}
 		for _, name := range some {

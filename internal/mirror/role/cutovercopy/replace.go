@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
@@ -23,6 +24,9 @@ type replacement struct {
 	// successors are the mirror's topics that have been deleted, and newer counts what they had beyond the cutover.
 	successors map[string]successor
 	newer      map[string]int64
+	// newPositions are committed as far as they have been reached if skips is set, and otherwise at the log start.
+	newPositions []newPosition
+	skips        bool
 	// inUse are the groups that have members here, and keep their positions.
 	inUse []string
 }
@@ -59,17 +63,17 @@ func (r *replacement) run(ctx context.Context) error {
 			return err
 		}
 	}
-	inUse, err := r.commitPositions(ctx, name, r.copies, stored, false)
-	if err != nil {
-		return err
-	}
-	r.inUse = inUse
 	if err := r.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) { return r.detach(image, stored), nil }); err != nil {
 		return err
 	}
 	if err := r.Env.CommitAll(ctx, r.addPartitions); err != nil {
 		return err
 	}
+	inUse, err := r.commitPositions(ctx, name, r.positions(stored), false)
+	if err != nil {
+		return err
+	}
+	r.inUse = inUse
 	return r.Env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		change(rec, r.copies, func(c *meta.CutoverCopy) bool {
 			c.State = meta.CutoverTakenBack
@@ -80,6 +84,21 @@ func (r *replacement) run(ctx context.Context) error {
 		})
 		return nil
 	})
+}
+
+func (r *replacement) positions(stored listing) map[string][]position {
+	byGroup := stored.positions(r.copies, false)
+	for _, p := range r.newPositions {
+		at := position{TopicPartition: p.TopicPartition, Offset: p.start}
+		if r.skips {
+			at.Offset = p.reached
+		}
+		if p.metadata == group.ShareStart {
+			at.Metadata = p.metadata
+		}
+		byGroup[p.Group] = append(byGroup[p.Group], at)
+	}
+	return byGroup
 }
 
 // deleteSuccessors deletes the mirror's topics, unless another failover has replaced them meanwhile.

@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -43,6 +44,8 @@ type Mirror struct {
 	// SyncGroups has all coordinators copy the source's offsets once.
 	SyncGroups     func(ctx context.Context) error
 	SuspendFetches func(time.Duration)
+	// LatestOffsets returns the groups' offsets that this node has last read at the source.
+	LatestOffsets func() []setback.Latest
 	// IsInput reports whether a group commits its offsets on a topic in transactions.
 	IsInput func(topic string) bool
 	// MayBeTransactional is false if the source's coordinators have shown that no transaction wrote to the partitions.
@@ -66,6 +69,7 @@ func New(d Deps) *Service {
 	}
 	opSave.Handle(d.Peers, s.saveHere)
 	opSurvey.Handle(d.Peers, s.surveyHere)
+	opGroups.Handle(d.Peers, s.groupsHere)
 	opList.Handle(d.Peers, s.listHere)
 	opSaveNewer.Handle(d.Peers, s.saveNewerHere)
 	opFork.Handle(d.Peers, s.forkHere)

@@ -130,6 +130,8 @@ func (v survey) standingOf(c *meta.CutoverCopy) standing {
 		switch {
 		case p.Record.Writable && (n >= len(c.Ends) || isKnown && l.End != c.Ends[n] || isPromotedSince(p.Record, c)):
 			return superseded
+		case isFenced(p):
+			result = behind
 		case n >= len(c.Ends) || c.State == meta.CutoverCopied || losesNothing(c, p):
 		case !isKnown:
 			result = unknown
@@ -139,6 +141,11 @@ func (v survey) standingOf(c *meta.CutoverCopy) standing {
 		}
 	}
 	return result
+}
+
+// isFenced reports whether a partition is still behind the return's fence. That stays while others of its topic are mirrored.
+func isFenced(p *meta.Partition) bool {
+	return !p.Record.IsMirror() && !p.Record.Writable && p.Record.Fence != nil
 }
 
 // losesNothing reports whether a partition of a copy is empty, or was mirrored up to its end before the failover.

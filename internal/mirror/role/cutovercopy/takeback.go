@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
@@ -30,6 +31,8 @@ type Scope struct {
 	Topics []string
 	// AtLogEnds is set if the operator accepts partly committed transactions.
 	AtLogEnds bool
+	// SkipsGroups is set if the operator leaves groups ahead of their output.
+	SkipsGroups bool
 }
 
 // retry repeats a step until it succeeds, or the elections that may be in its way have had their time.
@@ -45,7 +48,8 @@ func (s *Service) retry(ctx context.Context, step func() error) error {
 
 // TakeBack prepares a failover. It ends a return that has passed its cutover, and replaces each selected topic that the
 // mirror has not copied back with its cutover copy. That topic is then failed over. A repeated call finishes the work.
-func (s *Service) TakeBack(ctx context.Context, scope Scope) ([]note.Note, error) {
+// accept can reject the failover before any topic changes.
+func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact) error) ([]note.Note, error) {
 	notes, err := s.endReturn(ctx, scope)
 	if err != nil || len(s.selected(scope, isPending)) == 0 {
 		return notes, err
@@ -55,6 +59,14 @@ func (s *Service) TakeBack(ctx context.Context, scope Scope) ([]note.Note, error
 		return nil, fmt.Errorf("mirror %s is not running on this node yet: %w; try again", scope.Mirror, status.ErrState)
 	}
 	d, err := s.decide(ctx, m, scope)
+	if err == nil && len(d.back) > 0 {
+		if err := accept(d.Impact); err != nil {
+			return nil, err
+		}
+	}
+	if err == nil {
+		err = s.retry(ctx, func() error { return s.reopen(ctx, d.unavailable) })
+	}
 	if err == nil {
 		err = update(ctx, s.Env, scope.Mirror, d.back, func(c *meta.CutoverCopy) bool {
 			c.State = meta.CutoverTakingBack
@@ -63,11 +75,12 @@ func (s *Service) TakeBack(ctx context.Context, scope Scope) ([]note.Note, error
 	}
 	if err == nil && len(d.unsynced) > 0 {
 		err = s.retry(ctx, func() error {
-			_, err := s.commitPositions(ctx, scope.Mirror, d.unsynced, s.list(ctx, scope.Mirror, d.unsynced), true)
+			_, err := s.commitPositions(ctx, scope.Mirror, s.list(ctx, scope.Mirror, d.unsynced).positions(d.unsynced, true), true)
 			return err
 		})
 	}
 	r := replacement{Service: s, mirror: m, successors: map[string]successor{}, newer: map[string]int64{}}
+	r.newPositions, r.skips = d.newPositions, scope.SkipsGroups
 	r.copies = s.selected(scope, func(c *meta.CutoverCopy) bool { return c.State == meta.CutoverTakingBack })
 	if err == nil && len(r.copies) > 0 {
 		err = s.retry(ctx, func() error { return r.run(ctx) })
@@ -76,23 +89,45 @@ func (s *Service) TakeBack(ctx context.Context, scope Scope) ([]note.Note, error
 		return nil, fmt.Errorf("mirror %s: cannot take back the topics that it has not copied from Kafka again: %w: %w; "+
 			"fix that and repeat the command, or select other topics with --topic", scope.Mirror, err, status.ErrState)
 	}
-	return slices.Concat(notes, describeTaken(r.copies, "were"), r.findings(), d.findings()), nil
+	return slices.Concat(notes, describeTaken(r.copies, "were"), r.findings(), describeNew(d.Unknown, r.skips), d.findings()), nil
+}
+
+// reopen lifts the return's fence from topics that cannot go back to their cutover.
+func (s *Service) reopen(ctx context.Context, copies []*meta.CutoverCopy) error {
+	var changes []*host.Awaited
+	for _, c := range copies {
+		for _, p := range partitionsOf(s.Env.Node.Image(), c) {
+			if !isFenced(p) {
+				continue
+			}
+			next, err := core.Reopen(p.Record, p.Record.Fence.StartID)
+			if err != nil {
+				return err
+			}
+			changes = append(changes, host.NewAwaited(p.ID, p.ModRevision, next))
+		}
+	}
+	rejected, err := s.Env.WriteAll(ctx, changes)
+	if err == nil && rejected > 0 {
+		err = fmt.Errorf("the metadata of %d partitions changed concurrently", rejected)
+	}
+	return err
 }
 
 // Preview returns the topics that TakeBack would replace, and says what it would do.
-func (s *Service) Preview(ctx context.Context, scope Scope) (topics []string, notes []note.Note, err error) {
+func (s *Service) Preview(ctx context.Context, scope Scope) (topics []string, impact Impact, notes []note.Note, err error) {
 	if e, exists := s.Env.Node.Image().Mirror(scope.Mirror); exists && endsReturn(e.Record, scope) {
 		notes = note.Warning.Of("return-ended").For("The failover ends the return to Kafka, which has passed its cutover.")
 	}
 	m := s.Mirror(scope.Mirror)
 	if m == nil || len(s.selected(scope, isPending)) == 0 {
-		return nil, notes, nil
+		return nil, impact, notes, nil
 	}
 	d, err := s.decide(ctx, m, scope)
 	back := s.selected(scope, func(c *meta.CutoverCopy) bool {
 		return c.State == meta.CutoverTakingBack || slices.Contains(namesOf(d.back), c.Plan.Name)
 	})
-	return namesOf(back), slices.Concat(notes, describeTaken(back, "would be"), d.findings()), err
+	return namesOf(back), d.Impact, slices.Concat(notes, describeTaken(back, "would be"), d.findings()), err
 }
 
 func isPending(c *meta.CutoverCopy) bool { return c.IsHeld() || c.State == meta.CutoverTakingBack }
@@ -147,7 +182,9 @@ func (s *Service) endReturn(ctx context.Context, scope Scope) ([]note.Note, erro
 
 // decision divides the copies that a failover needs.
 type decision struct {
-	back []*meta.CutoverCopy
+	Impact
+	back         []*meta.CutoverCopy
+	newPositions []newPosition
 	// unsynced have been mirrored, but perhaps not their groups' positions.
 	unsynced []*meta.CutoverCopy
 	// unavailable have a partition that no running node has, or whose mirror has no leader.
@@ -184,8 +221,12 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	late = where(held, func(c *meta.CutoverCopy) bool { return slices.Contains(late, c) }) // by name
 	d.unsynced = where(caught, func(c *meta.CutoverCopy) bool { return isUnsynced(c) && !c.Plan.Renumber && !slices.Contains(late, c) })
 	var stored listing
+	var listed []*meta.CutoverCopy
+	if len(late) > 0 {
+		listed = s.selected(Scope{Mirror: scope.Mirror}, (*meta.CutoverCopy).IsHeld)
+	}
 	_ = s.retry(ctx, func() error { // likewise
-		stored = s.list(ctx, scope.Mirror, late)
+		stored = s.list(ctx, scope.Mirror, listed)
 		if len(where(late, stored.isComplete)) < len(late) {
 			return stored.fault
 		}
@@ -194,6 +235,8 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	d.back = where(late, stored.isComplete)
 	d.unavailable = where(late, func(c *meta.CutoverCopy) bool { return !stored.isComplete(c) })
 	d.unavailable = append(d.unavailable, v.having(held, unknown)...)
+	d.newPositions = s.newPositions(ctx, scope.Mirror, d.back, stored)
+	d.Impact = impactOf(m, v, d, listed, stored)
 	return d, ctx.Err()
 }
 
@@ -220,9 +263,6 @@ func describeTaken(copies []*meta.CutoverCopy, verb string) []note.Note {
 	notes := note.Warning.Of("cutover-copies").For(fmt.Sprintf("The mirror has not copied everything back from Kafka, so these "+
 		"topics and their groups' positions %s restored as they were at the cutover: %s. What Kafka has accepted since then is its "+
 		"tail, which the next return handles. The vault keeps the part that was mirrored.", verb, phrase.Names(namesOf(copies))))
-	notes = append(notes, note.Warning.Of("cutover-applications").For("Check the applications that have used them since the cutover. "+
-		"A group that began then has no position in them. Output to them from another topic is missing until the tail is back, "+
-		"and a topic that was created then keeps its part of their transactions.")...)
 	if moved := where(copies, hasOtherOffsets); len(moved) > 0 {
 		notes = append(notes, note.Warning.Of("cutover-offsets").For("Their offsets are this cluster's again, and differ from Kafka's: "+
 			phrase.Names(namesOf(moved))+". Restart their consumers, and reset offsets that are stored outside Kafka.")...)

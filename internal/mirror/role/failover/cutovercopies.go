@@ -2,14 +2,21 @@ package failover
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/role/drain"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/status"
 )
 
@@ -36,7 +43,24 @@ func (svc *Service) takeBack(ctx context.Context, name string, o *status.Failove
 			return nil, err
 		}
 	}
-	notes, err := svc.cutovers.TakeBack(ctx, cutovercopy.Scope{Mirror: name, Topics: o.Topics, AtLogEnds: o.NoConsistent})
+	scope := cutovercopy.Scope{Mirror: name, Topics: o.Topics, AtLogEnds: o.NoConsistent, SkipsGroups: o.GroupsAhead == status.GroupsSkip}
+	var split splitByCutover
+	notes, err := svc.cutovers.TakeBack(ctx, scope, func(impact cutovercopy.Impact) error {
+		split = svc.findSplit(ctx, scope, impact)
+		o.Cutover = impact.Cutover
+		if err := split.check(name, o.Plan); err != nil {
+			return err
+		}
+		foreseen := rewindScope(name, *o)
+		if o.Plan != "" {
+			foreseen.Flags = []string{"--plan", o.Plan}
+		}
+		return svc.rewinds.Check(ctx, foreseen)
+	})
+	o.Cutover = setback.Cutover{Floors: o.Cutover.Floors}
+	if split.plan != "" {
+		o.Consistent, o.Plan, notes = true, "", append(notes, split.findings()...)
+	}
 	if len(notes) > 0 || err != nil {
 		svc.notifyBrokers(ctx, opResumeFetches, name)
 	}
@@ -44,6 +68,48 @@ func (svc *Service) takeBack(ctx context.Context, name string, o *status.Failove
 		o.Consistent, o.Plan = false, ""
 	}
 	return notes, err
+}
+
+// splitByCutover names the topics with transactions that stay as they are mirrored while others go back to their cutover,
+// because the return has not written them. plan stands for the operator's consent.
+type splitByCutover struct {
+	topics []string
+	plan   string
+}
+
+func (svc *Service) findSplit(ctx context.Context, scope cutovercopy.Scope, impact cutovercopy.Impact) (split splitByCutover) {
+	e, exists := svc.env.Node.Image().Mirror(scope.Mirror)
+	if !exists || scope.AtLogEnds || !impact.MayHaveTransactions {
+		return split
+	}
+	for _, tp := range svc.env.UnpromotedOf(scope.Mirror, scope.Topics) {
+		if tp.Partition == 0 && !e.Record.CutoverCopy(tp.Topic).IsHeld() && !e.Record.IsTakingBack(tp.Topic) {
+			split.topics = append(split.topics, tp.Topic)
+		}
+	}
+	if len(split.topics) == 0 || !svc.mayHaveTransactions(ctx, scope.Mirror, split.topics) {
+		return splitByCutover{}
+	}
+	sum := sha256.Sum256(fmt.Append(nil, split.topics, impact.Pending))
+	split.plan = hex.EncodeToString(sum[:6])
+	return split
+}
+
+func (s splitByCutover) text() string {
+	return "transactions since the cutover can be partly committed, because these topics have no cutover to go back to: " +
+		phrase.Names(s.topics)
+}
+
+func (s splitByCutover) check(mirror, plan string) error {
+	if s.plan == "" || plan == s.plan {
+		return nil
+	}
+	return fmt.Errorf("%s: %s; no topic was changed. To accept that, pass the plan from `tidemark mirror failover %s --dry-run` "+
+		"with --plan: %w", core.PlanRequired, s.text(), mirror, status.ErrPlan)
+}
+
+func (s splitByCutover) findings() []note.Note {
+	return note.Loss.Of("split-transactions").For("Some " + s.text() + ".")
 }
 
 // catchUp drains the source without disconnecting its clients, because the failover can still be rejected.
@@ -66,7 +132,8 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.PreviewRe
 	if err := checkChoice(r.GroupsAhead); err != nil {
 		return p, err
 	}
-	back, notes, err := svc.cutovers.Preview(ctx, cutovercopy.Scope{Mirror: name, Topics: r.Topics, AtLogEnds: r.Point == status.PointNone})
+	scope := cutovercopy.Scope{Mirror: name, Topics: r.Topics, AtLogEnds: r.Point == status.PointNone}
+	back, impact, notes, err := svc.cutovers.Preview(ctx, scope)
 	if err != nil {
 		return p, err
 	}
@@ -79,6 +146,7 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.PreviewRe
 			}
 		}
 	}
+	split := svc.findSplit(ctx, scope, impact)
 	order := status.FailoverOrder{Topics: topics, NoConsistent: r.Point == status.PointNone, GroupsAhead: r.GroupsAhead}
 	switch {
 	case len(back) > 0 && len(topics) == 0:
@@ -89,6 +157,16 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.PreviewRe
 		p, err = svc.previewDefault(ctx, name, order)
 	default:
 		p, err = svc.previewConsistent(ctx, name, order)
+	}
+	if len(impact.Pending) > 0 { // its commands must select the topics that go back too
+		order.Topics, order.Cutover = r.Topics, impact.Cutover
+		foreseen := rewindScope(name, order)
+		if split.plan != "" {
+			p.Plan, p.PlanNeeded, foreseen.Flags = split.plan, true, []string{"--plan", split.plan}
+			notes = append(notes, split.findings()...)
+		}
+		p.Findings = slices.DeleteFunc(p.Findings, rewind.IsFinding)
+		p.Message, notes = note.Messages(p.Findings), append(notes, svc.rewinds.Preview(ctx, foreseen)...)
 	}
 	p.Findings, p.Message = append(p.Findings, notes...), append(p.Message, note.Messages(notes)...)
 	return p, err

@@ -29,7 +29,7 @@ func (svc *Service) previewAtLogEnds(ctx context.Context, name string, o status.
 
 // rewindScope describes a failover at the log ends.
 func rewindScope(name string, o status.FailoverOrder) rewind.Scope {
-	scope := rewind.Scope{Mirror: name, Topics: o.Topics, GroupsAhead: o.GroupsAhead}
+	scope := rewind.Scope{Mirror: name, Topics: o.Topics, GroupsAhead: o.GroupsAhead, Cutover: o.Cutover}
 	if o.NoConsistent {
 		scope.Flags = []string{"--no-consistent"}
 	}

@@ -18,7 +18,13 @@ const (
 	FindingSetBack = "groups-set-back"
 	FindingNew     = "groups-new"
 	FindingAhead   = "groups-ahead"
+	findingRejoin  = "groups-rejoin"
 )
+
+// IsFinding reports whether a note comes from a preview of this package.
+func IsFinding(n note.Note) bool {
+	return slices.Contains([]string{FindingSetBack, FindingNew, FindingAhead, findingRejoin, status.FindingGroupsChoice}, n.Code)
+}
 
 // findings describes the setback that the scope has chosen. failed are the groups that no coordinator has moved.
 func findings(scope Scope, d setback.Decision, failed []string, isDone bool) (notes []note.Note) {
@@ -42,7 +48,7 @@ func findings(scope Scope, d setback.Decision, failed []string, isDone bool) (no
 		cause(back), verb, phrase.Count(records, "record")))
 	notes = appendAbout(notes, note.Warning.Of(FindingNew), back.New, "These groups are newer than "+status.TimeText(back.At)+
 		", and go back no further than their first commit. If one has processed records before that, reset it to where it began")
-	notes = appendAbout(notes, note.Notice.Of("groups-rejoin"), back.Rejoining,
+	notes = appendAbout(notes, note.Notice.Of(findingRejoin), back.Rejoining,
 		"These groups have members here, which join again and continue from the offsets of the failover")
 	notes = appendAbout(notes, note.Notice.Of(FindingSetBack), elsewhere, "On topics that stay mirrored, these groups "+
 		verb+" set back until the mirror reads their offsets again")

@@ -154,6 +154,8 @@ type Scope struct {
 	// GroupsAhead is the operator's choice, and Flags are the others that a command for this failover needs.
 	GroupsAhead status.GroupsAhead
 	Flags       []string
+	// Cutover is set if the failover takes topics back to a return's cutover.
+	Cutover setback.Cutover
 }
 
 func (scope Scope) chosen(d setback.Decision) setback.Setback {
@@ -224,8 +226,10 @@ func (s *Service) decideOnce(
 	if !exists || e.Record.Want == meta.WantStopped || s.env.SetsNoGroupBack {
 		return setback.Decision{}, nil, nil
 	}
-	if len(s.env.UnpromotedOf(scope.Mirror, scope.Topics)) == 0 {
-		return setback.Decision{}, nil, nil
+	if !s.promotesMirrored(scope) {
+		var d setback.Decision
+		scope.Cutover.AddUnknown(&d)
+		return d, nil, nil
 	}
 	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends, Hold: hold, Topics: scope.Topics})
 	plan, siblings := found.Plan(found.earlier...), s.surveySiblings(ctx, e.Record, scope.Mirror)
@@ -234,6 +238,7 @@ func (s *Service) decideOnce(
 		plan.Old, plan.Recent = append(plan.Old, theirs.Old...), append(plan.Recent, theirs.Recent...)
 	}
 	s.considerPromoted(&plan, e.Record, found)
+	s.considerCutovers(&plan, e.Record, scope, found)
 	plan = mutate(plan, s.env.Rules, found.FetchDelay)
 	var local []setback.Local
 	var required []types.BrokerID
@@ -260,9 +265,11 @@ func (s *Service) decideOnce(
 			missed = cmp.Or(missed, other.require(required))
 		}
 	}
+	evidence.Cutover = scope.Cutover
 	d := plan.Decide(evidence)
 	s.narrow(scope, &d.Safe)
 	s.narrow(scope, &d.Brief)
+	scope.Cutover.AddUnknown(&d)
 	for _, other := range siblings {
 		theirs, err := s.decideSibling(ctx, scope, found, other)
 		missed = cmp.Or(missed, err)

@@ -19,13 +19,28 @@ import (
 
 // abort reopens this cluster first, which needs no Kafka. With restored metadata it writes no records.
 func (d *returnDriver) abort(ctx context.Context, restored bool) error {
-	if _, err := d.Run(ctx, tasks.Unfence, d.FencedParts()); err != nil {
+	if _, err := d.Run(ctx, tasks.Unfence, d.reopenedParts()); err != nil {
 		return err
 	}
 	if d.Ret.Force {
 		return d.Update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 	}
 	return d.WithKafka(ctx, d.claimed(func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) }))
+}
+
+// reopenedParts leaves out the topics that are partly mirrored again. A failover replaces those with their cutover copies,
+// which would delete what clients write meanwhile.
+func (d *returnDriver) reopenedParts() []tasks.Part {
+	image, isMirrored := d.Env.Node.Image(), map[string]bool{}
+	for _, p := range d.Parts {
+		if rec, _ := image.Partition(p.ID, p.Partition); rec != nil && rec.IsMirror() {
+			isMirrored[p.Topic] = true
+		}
+	}
+	return slices.DeleteFunc(d.FencedParts(), func(p tasks.Part) bool {
+		kept := d.Mirror.CutoverCopy(p.Topic)
+		return isMirrored[p.Topic] && kept.IsHeld() && kept.Operation == d.Ret.ID
+	})
 }
 
 // revertAccess comes first in an abort, because carried ACLs and quotas may deny or throttle the other steps.
