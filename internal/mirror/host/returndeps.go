@@ -23,6 +23,7 @@ type VaultWriter interface {
 	NoteTruncated(id string, t vault.Truncated) error
 	EntriesOf(tp types.TopicPartition) []vault.Entry
 	Batches(id string, visit func(h *batch.Header, raw []byte) error) error
+	LastCommitted(id string) (raw []byte, err error)
 	Usage() vault.Usage
 	FreeBytes() (int64, error)
 	Purge(id string) error

@@ -7,9 +7,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 	"tidemark/internal/storage/vfs"
 )
@@ -125,5 +128,26 @@ func TestCompactionAfterAnElectionIsNoLoss(t *testing.T) {
 		})
 		p.endFaults()
 		await(t, "the entry is confirmed", func() bool { return p.entry(vault.CauseReturned).IsReplayed() })
+	})
+}
+
+func TestOtherRecordsInTheReturnsOwnEpochConfirmNoEntry(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		p.changeFetches(func(_ types.TopicPartition, fetched *kmsg.FetchResponseTopicPartition) { // as Kafka 3.9 refills a log
+			var refilled []byte
+			for it := batch.Iterate(fetched.RecordBatches); it.Next(); {
+				other := batchOf(t, nil, otherRecords[:it.Header.RecordsCount]...)
+				copy(other[:8], it.Raw)           // the base offset
+				copy(other[12:16], it.Raw[12:16]) // the leader epoch
+				refilled = append(refilled, other...)
+			}
+			fetched.RecordBatches = refilled
+		})
+		p.awaitMirrored("orders")
+		p.wantOnlyCopyProtected()
+		if _, causes := p.advice(); !strings.Contains(causes, "Kafka has lost records that the return wrote") {
+			t.Errorf("the status does not name the entry: %s", causes)
+		}
 	})
 }

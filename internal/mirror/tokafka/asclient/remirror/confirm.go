@@ -1,6 +1,7 @@
 package remirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type claim struct {
 	Cause log.Cause
 	// NextEpoch is that of the entry's vault.AtKafka.
 	NextEpoch types.LeaderEpoch `json:",omitempty"`
+	// Last is read once the offsets have been mirrored again.
+	Last *lastRecord `json:",omitempty"`
 
 	entry   string
 	records int64
@@ -207,6 +210,7 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 		}
 	}
 	var failed error
+	lasts := map[string]*lastRecord{} // by entry
 	for leader, list := range byLeader {
 		proofs, err := opConfirm.AskOne(ctx, svc.peers, leader, "", list)
 		if err != nil {
@@ -214,6 +218,13 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 			continue
 		}
 		for i, c := range list[:min(len(list), len(proofs))] {
+			if proofs[i] == proofHeld && c.Last == nil && c.at.VerifiedBy != "" && c.at.Renumbered == nil {
+				lasts[c.entry], err = svc.lastRecordOf(c)
+				if err != nil {
+					lasts[c.entry], failed = nil, err
+				}
+				continue
+			}
 			if err := svc.noteProof(c, proofs[i]); err != nil {
 				failed = err
 				continue
@@ -222,9 +233,11 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 		}
 	}
 	for i, c := range claims {
-		claims[i].hasOffsets = found[c.entry] == proofLaterEpoch
+		claims[i].hasOffsets, claims[i].Last = found[c.entry] == proofLaterEpoch, cmp.Or(c.Last, lasts[c.entry])
 	}
-	isDecided := func(c claim) bool { return found[c.entry] == proofHeld || found[c.entry] == proofExpired }
+	isDecided := func(c claim) bool {
+		return slices.Contains([]proof{proofHeld, proofExpired, proofLost}, found[c.entry])
+	}
 	return slices.DeleteFunc(claims, isDecided), failed
 }
 
@@ -252,6 +265,9 @@ func (svc *Service) serveConfirm(_ context.Context, _ peer.Header, claims []clai
 		if partition, held := svc.env.Node.Partition(id, c.Partition); rec != nil && held && rec.Leader == svc.env.Node.NodeID() {
 			if view, open := partition.View(); open {
 				proofs[i] = c.check(view)
+			}
+			if proofs[i] == proofHeld {
+				proofs[i] = c.Last.compare(partition.Log())
 			}
 		}
 	}
