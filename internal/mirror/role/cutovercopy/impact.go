@@ -87,23 +87,23 @@ func (l listing) place(c *meta.CutoverCopy, at setback.Latest) newPosition {
 	return p
 }
 
-// impactOf describes a decision. held are all of the mirror's copies that are not being taken back yet.
-func impactOf(m *Mirror, v survey, d decision, held []*meta.CutoverCopy, stored listing) Impact {
-	if len(d.back) == 0 {
+// impactOf describes the take-back of some of the mirror's copies, of which all are stored.
+func impactOf(m *Mirror, v survey, pending []*meta.CutoverCopy, added []newPosition, all []*meta.CutoverCopy, stored listing) Impact {
+	if len(pending) == 0 {
 		return Impact{}
 	}
 	i := Impact{Cutover: setback.Cutover{Pending: map[string]types.Millis{}, Floors: map[setback.Key]types.Offset{}}}
-	for _, c := range d.back {
+	for _, c := range pending {
 		i.Pending[c.Plan.Name] = c.At
 		i.MayHaveTransactions = i.MayHaveTransactions || v.mayHaveTransactions(m, c)
 	}
-	staying := where(held, func(c *meta.CutoverCopy) bool { return !c.Plan.Renumber && i.Pending[c.Plan.Name] == 0 })
+	staying := where(all, func(c *meta.CutoverCopy) bool { return !c.Plan.Renumber && i.Pending[c.Plan.Name] == 0 })
 	for name, positions := range stored.positions(staying, true) {
 		for _, p := range positions {
 			i.Floors[setback.Key{Group: name, TopicPartition: p.TopicPartition}] = p.Offset
 		}
 	}
-	for _, p := range d.newPositions {
+	for _, p := range added {
 		if p.reached > p.start {
 			i.Unknown = append(i.Unknown, setback.Change{Key: p.Key, From: p.reached, To: p.start})
 		}

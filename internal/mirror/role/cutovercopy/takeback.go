@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -50,6 +51,13 @@ func (s *Service) retry(ctx context.Context, step func() error) error {
 // mirror has not copied back with its cutover copy. That topic is then failed over. A repeated call finishes the work.
 // accept can reject the failover before any topic changes.
 func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact) error) ([]note.Note, error) {
+	if e, exists := s.Env.Node.Image().Mirror(scope.Mirror); exists && endsReturn(e.Record, scope) { // that cannot be undone either
+		if _, impact, _, err := s.Preview(ctx, scope); err == nil && len(impact.Pending) > 0 {
+			if err := accept(impact); err != nil {
+				return nil, err
+			}
+		}
+	}
 	notes, err := s.endReturn(ctx, scope)
 	if err != nil || len(s.selected(scope, isPending)) == 0 {
 		return notes, err
@@ -59,7 +67,7 @@ func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact)
 		return nil, fmt.Errorf("mirror %s is not running on this node yet: %w; try again", scope.Mirror, status.ErrState)
 	}
 	d, err := s.decide(ctx, m, scope)
-	if err == nil && len(d.back) > 0 {
+	if err == nil && len(d.Pending) > 0 {
 		if err := accept(d.Impact); err != nil {
 			return nil, err
 		}
@@ -210,8 +218,8 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 		lacksPositions = func(*meta.CutoverCopy) bool { return false }
 	}
 	late := slices.Concat(v.having(held, behind), where(caught, lacksPositions))
+	begun := s.selected(scope, func(c *meta.CutoverCopy) bool { return c.State == meta.CutoverTakingBack })
 	if !scope.AtLogEnds {
-		begun := s.selected(scope, func(c *meta.CutoverCopy) bool { return c.State == meta.CutoverTakingBack })
 		linked, err := s.heldBack(ctx, m, v, slices.DeleteFunc(slices.Clone(caught), lacksPositions), slices.Concat(late, begun))
 		if err != nil {
 			return d, err
@@ -222,8 +230,8 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	d.unsynced = where(caught, func(c *meta.CutoverCopy) bool { return isUnsynced(c) && !c.Plan.Renumber && !slices.Contains(late, c) })
 	var stored listing
 	var listed []*meta.CutoverCopy
-	if len(late) > 0 {
-		listed = s.selected(Scope{Mirror: scope.Mirror}, (*meta.CutoverCopy).IsHeld)
+	if len(late)+len(begun) > 0 {
+		listed = s.selected(Scope{Mirror: scope.Mirror}, isPending)
 	}
 	_ = s.retry(ctx, func() error { // likewise
 		stored = s.list(ctx, scope.Mirror, listed)
@@ -235,8 +243,10 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	d.back = where(late, stored.isComplete)
 	d.unavailable = where(late, func(c *meta.CutoverCopy) bool { return !stored.isComplete(c) })
 	d.unavailable = append(d.unavailable, v.having(held, unknown)...)
-	d.newPositions = s.newPositions(ctx, scope.Mirror, d.back, stored)
-	d.Impact = impactOf(m, v, d, listed, stored)
+	pending := slices.Concat(d.back, begun)
+	slices.SortFunc(pending, func(a, b *meta.CutoverCopy) int { return strings.Compare(a.Plan.Name, b.Plan.Name) })
+	d.newPositions = s.newPositions(ctx, scope.Mirror, pending, stored)
+	d.Impact = impactOf(m, v, pending, d.newPositions, listed, stored)
 	return d, ctx.Err()
 }
 
