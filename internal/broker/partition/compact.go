@@ -165,7 +165,7 @@ func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held m
 	held = map[*logdir.Dir]int64{}
 	filters := sync.OnceValue(c.failedOverFilters)
 	for p := range c.set.All() {
-		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
+		if !p.compacts.Load() || !c.free(p) || p.isBeingCopied() {
 			continue
 		}
 		next := &candidate{Partition: p}
@@ -241,7 +241,7 @@ func (c *compactor) compactOnce(ctx context.Context, chosen *candidate) error {
 	runErr := job.Run(ctx)
 	// The end must be told to the log also when the node is closing.
 	return p.Do(context.WithoutCancel(ctx), func(o *Owned) error {
-		if runErr == nil && p.isReturning() { // the return may have copied records that the job has removed
+		if runErr == nil && p.isBeingCopied() { // the return may have copied records that the job has removed
 			runErr = log.ErrCompactionOvertaken
 		}
 		if runErr == nil && !p.mayDelete() {
@@ -322,4 +322,9 @@ func (p *Partition) setChoreFlags() {
 	p.flushMs.Store(int64(zeroIfNever(p.topic.FlushMs)))
 	p.compacts.Store(p.topic.Compact)
 	p.noteAttention()
+}
+
+// isBeingCopied reports whether a return or a follower needs the log's tombstones and markers.
+func (p *Partition) isBeingCopied() bool {
+	return p.isReturning() || p.env.image != nil && p.env.image().IsFollowed(p.tp.Topic)
 }

@@ -102,7 +102,7 @@ func DeleteMirror(image *meta.Image, name string, me Me) (meta.Plan, error) {
 	if !ok {
 		return meta.Plan{}, fmt.Errorf("mirror %s: %w", name, ErrUnknownMirror)
 	}
-	if old.Record.Return.Active() {
+	if old.Record.WithFollower().Return.Active() {
 		return meta.Plan{}, fmt.Errorf("mirror %s is returning to Kafka; finish or abort that first: %w", name, ErrInvalidRequest)
 	}
 	if old.Record.SourceRestore.Active() {

@@ -24,6 +24,8 @@ type Following struct {
 	Basis string `json:"basis,omitempty"`
 	// HeldUntil, while it is ahead, makes changes wait so that the plan can catch up with them before the cutover.
 	HeldUntil types.Millis `json:"heldUntil,omitempty"`
+	// SharedACLs are the mirrored ACLs that a follower's Kafka already had, sorted. It loses them when the source does.
+	SharedACLs []acl.Binding `json:"sharedAcls,omitempty" level:"14"`
 	// Amendment is the newest one, until Kafka has been prepared for it.
 	Amendment Amendment `json:"amendment,omitzero"`
 }

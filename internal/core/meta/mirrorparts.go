@@ -108,7 +108,9 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 		fields["cut.offsets"], fields["cut.compacted"] = large(&cut.Offsets), large(&cut.Compacted)
 		fields["cut.groups.offsets"] = large(&cut.Groups.Offsets)
 	}
-	for path, ret := range map[string]*Return{"return": detach(&r.Return), "sourceRestore": detach(&r.SourceRestore)} {
+	for path, ret := range map[string]*Return{
+		"return": detach(&r.Return), "follower": detach(&r.Follower), "sourceRestore": detach(&r.SourceRestore),
+	} {
 		if ret == nil {
 			continue
 		}
@@ -119,6 +121,9 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 		fields[path+".acls"], fields[path+".quotas"] = large(&ret.ACLs), large(&ret.Quotas)
 		fields[path+".groupSettings"] = large(&ret.GroupSettings)
 		fields[path+".deletions"] = large(&ret.Deletions)
+		if f := detach(&ret.Following); f != nil && ret.IsFollower {
+			fields[path+".following.sharedAcls"] = large(&f.SharedACLs)
+		}
 		if to := detach(&ret.ToSource); to != nil {
 			fields[path+".toSource.unfinished"], fields[path+".toSource.finish"] = large(&to.Unfinished), large(&to.Finish)
 			fields[path+".toSource.offsets"] = large(&to.Offsets)

@@ -211,6 +211,8 @@ type MirrorState struct {
 	SourceSeenAt types.Millis `json:"sourceSeenAt"`
 	// AddedAt is when the mirror added the partition to a topic that it was already copying, or 0.
 	AddedAt types.Millis `json:"addedAt,omitempty" level:"14"`
+	// Rewrites counts the truncations that the source has required, and the repairs and refetches (R40).
+	Rewrites int `json:"rewrites,omitempty" level:"14"`
 	// Copied: a fetch has been accepted since the list was adopted.
 	Copied bool `json:"copied,omitempty"`
 	// GivenUpFrom is the first offset that the adoption gave up, until the first

@@ -251,6 +251,8 @@ type MirrorRecord struct {
 	PendingStart *PendingStart `json:"pendingStart,omitempty"`
 	// Return is the newest return to Apache Kafka, nil if there was none.
 	Return *Return `json:"return,omitempty"`
+	// Follower is nil unless a Kafka follows the mirror, or one was aborted. It becomes the Return when it takes over.
+	Follower *Return `json:"follower,omitempty" level:"14"`
 	// Stay is nil until something that a return has to carry is changed after a failover.
 	Stay *Stay `json:"stay,omitempty"`
 	// Truncated has the last truncation of each of Kafka's brokers, sorted.

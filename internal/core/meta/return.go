@@ -89,6 +89,8 @@ type Return struct {
 	Force bool `json:"force,omitempty"`
 	// Guest is set if Kafka's replicas fetch the records from a temporary broker. ClientCopy is then empty.
 	Guest bool `json:"guest,omitempty"`
+	// IsFollower is set if the return has begun while its topics were mirrored. It has then created all of them at Kafka.
+	IsFollower bool `json:"isFollower,omitempty" level:"14"`
 	ClientCopy
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
@@ -269,6 +271,8 @@ type ReturnPartition struct {
 	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero"`
 	// Truncated are the vault entries with the tails that were removed from Kafka's files before the return.
 	Truncated []string `json:"truncated,omitempty"`
+	// Logs is a follower's digest of the local log's rewrites when its copy began.
+	Logs string `json:"logs,omitempty" level:"14"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
 	// NextEpoch, if positive, follows Kafka's leader epoch at the cutover. The return has written no batch in it or later.
@@ -440,9 +444,10 @@ func (f *SourceFence) Topics() []string {
 
 // hideWriteCredentials changes a shallow copy of a record.
 func (r *MirrorRecord) hideWriteCredentials() {
-	if r.Return != nil {
-		c := *r.Return
-		c.ClientConfig, c.MirrorConfig, r.Return = hideSecrets(c.ClientConfig), hideSecrets(c.MirrorConfig), &c
+	for _, ret := range []*Return{detach(&r.Return), detach(&r.Follower)} {
+		if ret != nil {
+			ret.ClientConfig, ret.MirrorConfig = hideSecrets(ret.ClientConfig), hideSecrets(ret.MirrorConfig)
+		}
 	}
 	if r.SourceRestore != nil {
 		c := *r.SourceRestore

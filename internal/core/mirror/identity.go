@@ -94,6 +94,7 @@ func restarted(rec *meta.PartitionRecord, r StartRequest) *meta.MirrorState {
 	m := NewMirrored(r.Mirror, r.StartID)
 	if rec.Mirror != nil {
 		m.SourceTopicID, m.ChosenStart = rec.Mirror.SourceTopicID, rec.Mirror.ChosenStart
+		m.Rewrites = rec.Mirror.Rewrites
 	}
 	return m
 }

@@ -28,6 +28,8 @@ type Policy struct {
 	SeenEvery types.Millis
 	// SharesFacts is set if the machine's owner saves UnsavedOffsets more often than that.
 	SharesFacts bool
+	// CountsRewrites is set if the record can store MirrorState.Rewrites.
+	CountsRewrites bool
 	// Consented is the start id for which an operator's plan covers what the
 	// adoption takes (R24); empty for none.
 	Consented string

@@ -96,6 +96,9 @@ func realign(rec *meta.PartitionRecord, pol Policy) meta.PartitionRecord {
 	out.LeaderEpoch++
 	out.ISR = []meta.ISRMember{{ID: pol.Me, BrokerEpoch: pol.BrokerEpoch}}
 	out.ELR = nil
+	if pol.CountsRewrites {
+		out.Mirror.Rewrites++
+	}
 	checkChange(rec, &out)
 	return out
 }

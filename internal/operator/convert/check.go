@@ -105,7 +105,7 @@ func partitionFault(rec *meta.PartitionRecord) string {
 func addOperations(faults named, image *meta.Image, authorizes bool) {
 	for m := range image.Mirrors() {
 		switch {
-		case m.Record.Return.Active() || m.Record.SourceRestore.Active():
+		case m.Record.WithFollower().Return.Active() || m.Record.SourceRestore.Active():
 			faults.add("a return or a restore at the source is under way; finish or abort it", m.ID)
 		case m.Record.Want == meta.WantRunning || m.Record.Want == meta.WantPaused:
 			faults.add("these mirrors have not failed over", m.ID)

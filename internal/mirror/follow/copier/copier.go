@@ -357,7 +357,7 @@ func (c *Copier) setPolicy(topic config.Topic) {
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: c.continuesOverGaps(s),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.link.ConfigPolicy().KeepsHistory(), Rules: c.rules.Core,
-		SharesFacts: c.set.saver != nil,
+		SharesFacts: c.set.saver != nil, CountsRewrites: c.countsRewrites(),
 	}
 	switch {
 	case c.machine == nil:

@@ -74,7 +74,7 @@ func (c *Copier) recheck(view log.View, dryRun bool) refetch.Result {
 // refetchable presents the copier's log to package refetch.
 func (c *Copier) refetchable(state *meta.MirrorState, start types.Offset) refetch.Replica {
 	return refetch.Replica{
-		TopicPartition: c.tp, Start: start, Wanted: c.link.WantedFrom(c.tp.Topic, state, start),
+		TopicPartition: c.tp, Start: start, Wanted: c.link.WantedFrom(c.tp.Topic, state, start), Changes: c.countRewrite,
 		IsTopic: func(id types.TopicID) bool { return core.SameTopic(state, c.id.Topic, id) },
 		Own: func(f func(*log.Log, error) error) error {
 			defer c.show() // a copy with gaps must be checked

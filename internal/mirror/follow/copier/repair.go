@@ -78,7 +78,11 @@ func (c *Copier) saveDropped(own, copied *log.Log, config log.Config, from, to t
 	r := dropped.Repair{
 		Own: own, Copy: copied, TopicID: c.id.Topic, Range: batch.Range{From: from, To: to}, Config: config, Now: c.now(),
 	}
-	return r.Save(c.link.VaultWriter)
+	ids, err := r.Save(c.link.VaultWriter)
+	if err != nil {
+		return ids, err
+	}
+	return ids, c.countRewrite()
 }
 
 func (c *Copier) excludesCompaction() bool {
@@ -105,6 +109,7 @@ func (c *Copier) reportCheck(r repair.Result, err error) {
 		saved = "; records that the source no longer has are in the vault, as " + strings.Join(r.Saved, " and ")
 	}
 	if r.Repaired {
+		_ = c.countRewrite() // it fails only if the mirror or the node stops, and the first count stands
 		c.link.Emit(status.Event{
 			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
 			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed "+

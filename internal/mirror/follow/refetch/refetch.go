@@ -51,6 +51,8 @@ type Replica struct {
 	IsTopic func(types.TopicID) bool
 	// Own runs f as the log's owner. fault says why the partition is not being mirrored now.
 	Own func(f func(l *log.Log, fault error) error) error
+	// Changes, if set, is called just before the log gets its older records, and afterwards.
+	Changes func() error
 }
 
 // Job refetches replicas one at a time, so that it needs room for one more log.
@@ -111,8 +113,12 @@ func (j Job) attempt(ctx context.Context, r Replica, res *Result) error {
 		err = staged.Seal()
 	}
 	defer staged.Discard()
+	if err == nil && r.Changes != nil {
+		err = r.Changes()
+		defer r.Changes() //nolint:errcheck // the first call stands
+	}
 	return errors.Join(err, r.Own(func(l *log.Log, fault error) error {
-		if fault != nil {
+		if fault != nil || err != nil {
 			staged.Discard()
 		}
 		return errors.Join(fault, l.FinishRefetch(staged))
