@@ -8,4 +8,6 @@ type Takeover struct {
 	KeepsISR bool
 	// CutsUnsaved truncates a replica whose log is longer than the saved one.
 	CutsUnsaved bool
+	// IgnoresPromotion leaves a follower's replicas the records that the standby's promotion has removed.
+	IgnoresPromotion bool
 }

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -38,6 +39,10 @@ type feed struct {
 	// start is the standby's log start, if a replica's log has ended below it.
 	start    types.Offset
 	obstacle takeover.Obstacle
+	// follows is that of the order. start is then always the standby's.
+	follows bool
+	// divergedAt is when the standby has first rejected a window since it last accepted one.
+	divergedAt time.Time
 }
 
 // position is a replica's last fetch.
@@ -45,6 +50,7 @@ type position struct {
 	replica.Request
 	at         time.Time
 	connection uint64
+	logStart   types.Offset
 	// isFed is set if it may get records, and isChecked once its log has passed the epoch rule.
 	isFed, isChecked bool
 }
@@ -65,12 +71,43 @@ func (f *feed) isCheckedAt(offset types.Offset) bool {
 	return f.obstacle.Halt == ""
 }
 
+// check applies the epoch rule to a replica. A follower's must pass it each time, because a promotion can truncate the log.
+func (f *feed) check(at *position) {
+	at.isChecked = at.isChecked && !f.follows || at.isFed && f.window != nil && f.window.matches(at.Request)
+}
+
+// awaitsOrders notes a divergence, and reports whether orders may still come that truncate the replicas or replace the topic.
+func (f *feed) awaitsOrders(now time.Time) bool {
+	if f.divergedAt.IsZero() {
+		f.divergedAt = now
+	}
+	return now.Sub(f.divergedAt) < ordersLife
+}
+
+// forget drops the window, and all that it has shown.
+func (f *feed) forget() {
+	f.window = nil
+	for _, at := range f.positions {
+		at.isChecked = false
+	}
+}
+
+// hasDeletedRecords reports whether a follower's replica has yet to follow the standby's log start.
+func (f *feed) hasDeletedRecords() bool {
+	for _, at := range f.positions {
+		if f.follows && at.logStart < min(f.start, at.Offset) {
+			return true
+		}
+	}
+	return false
+}
+
 // place keeps the window at the replica that is furthest behind. If the window cannot vouch for that replica's log, it
 // begins there again, so that the standby decides.
 func (f *feed) place() {
 	var lowest *position
 	for _, at := range f.positions {
-		at.isChecked = at.isChecked || at.isFed && f.window != nil && f.window.matches(at.Request)
+		f.check(at)
 		if at.isFed && (lowest == nil || at.Offset < lowest.Offset || at.Offset == lowest.Offset && !at.isChecked) {
 			lowest = at
 		}
@@ -220,6 +257,9 @@ func (r *reader) take(response *source.FetchAnswer) (outOfRange []source.OffsetQ
 		f, w, err := &p.feed, p.feed.window, got.Err
 		f.obstacle = takeover.Obstacle{}
 		switch {
+		case got.Diverging != nil && f.follows && f.awaitsOrders(time.Now()):
+			f.forget()
+			err = errors.New("the log has been truncated")
 		case got.Diverging != nil:
 			f.obstacle = takeover.Obstacle{Halt: meta.HaltMismatch, Text: fmt.Sprintf(
 				"Kafka's log up to offset %d in epoch %d is not a part of the one here; abort the return and start another",
@@ -231,6 +271,9 @@ func (r *reader) take(response *source.FetchAnswer) (outOfRange []source.OffsetQ
 		case err == nil:
 			w.isAccepted, w.log.HighWatermark = true, max(w.log.HighWatermark, got.HighWatermark)
 			err = w.extend(got.Records)
+			if f.follows {
+				f.start, f.divergedAt = max(f.start, got.LogStart), time.Time{}
+			}
 		}
 		if err != nil {
 			f.obstacle.Text, hasFailed = "the guest cannot read it here: "+err.Error(), true

@@ -112,11 +112,12 @@ func (h *handler) respond(
 		p.feed.positions[f.Broker] = at
 	}
 	at.Request, at.at, at.isFed = f.Request, now, verdict == takeover.Serve && p.topic != nil
+	at.logStart = f.LogStart
 	switch {
 	case verdict == takeover.Truncate:
 		part.DivergingEpoch, part.DivergingEnd = end.Epoch, end.End
 	case !at.isFed:
-	case f.Offset < p.feed.start && (p.Order.Start > p.Order.Cut || asked.LogStartOffset == asked.FetchOffset):
+	case f.Offset < p.feed.start && (p.Order.Follows || p.Order.Start > p.Order.Cut || asked.LogStartOffset == asked.FetchOffset):
 		part.Code = wire.ErrOffsetOutOfRange // the replica begins again at the standby's log start
 	case f.Offset < p.feed.start:
 		p.feed.obstacle = takeover.Obstacle{Halt: meta.HaltStale, Text: fmt.Sprintf(
@@ -129,7 +130,7 @@ func (h *handler) respond(
 
 func (h *handler) addRecords(p *partition, at *position, limit int, part *wire.FetchPartition) int {
 	w, segmentBytes := p.feed.window, h.guest.table.segmentBytes[p.name.Topic]
-	at.isChecked = at.isChecked || w != nil && w.matches(at.Request)
+	p.feed.check(at)
 	if w == nil || !w.isAccepted || !w.covers(at.Offset) || !at.isChecked || segmentBytes == 0 {
 		return 0
 	}
@@ -144,6 +145,9 @@ func (h *handler) addRecords(p *partition, at *position, limit int, part *wire.F
 	part.HighWatermark = max(part.HighWatermark, w.log.HighWatermark)
 	if p.Order.Start > p.Order.Cut { // a replica begins a batch earlier if that straddles the start
 		part.LogStart = min(p.Order.Start, at.Offset)
+	}
+	if p.Order.Follows {
+		part.LogStart = min(p.feed.start, at.Offset)
 	}
 	return size
 }

@@ -396,3 +396,6 @@ func isNeeded(key, listener, protocol, mechanism string) bool {
 	isForLogin := strings.HasPrefix(key, "sasl.jaas.") || strings.HasPrefix(key, "sasl.") && source.Uses(key) && key != "sasl.mechanism"
 	return isForLogin && strings.HasPrefix(protocol, "SASL_")
 }
+
+// Bootstrap returns the address of the file's broker on the inter-broker listener.
+func (s *Site) Bootstrap() []string { return s.brokers.Bootstrap }

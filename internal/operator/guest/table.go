@@ -164,7 +164,10 @@ func (t *table) takeTopic(topic *takeover.TopicOrders) {
 				p.startLoweredAt = time.Now()
 			}
 		}
-		p.topic, p.Order = topic, order
+		if order.Promoted != p.Order.Promoted { // the window may have records that the promotion has removed
+			p.feed.forget()
+		}
+		p.topic, p.Order, p.feed.follows = topic, order, order.Follows
 	}
 }
 
@@ -252,7 +255,7 @@ func (p *partition) addTo(r *takeover.TopicReport, checkpointTime time.Duration)
 	if p.LeadsAlone() {
 		epoch = p.State.Epoch
 	}
-	if !p.feed.isCheckedAt(copied) {
+	if !p.feed.isCheckedAt(copied) || p.feed.hasDeletedRecords() {
 		copied = types.NoOffset
 	}
 	r.Copied, r.Epochs = append(r.Copied, copied), append(r.Epochs, epoch)

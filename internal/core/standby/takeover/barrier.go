@@ -86,6 +86,9 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	case mayHaveTail && needsRecords:
 		seen.offset = p.Order.Cut
 		return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: p.Order.Cut}
+	case p.Order.Goal != Take && p.hasTruncatedRecords(f) && !p.Rules.IgnoresPromotion:
+		seen.offset = types.NoOffset
+		return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: p.Order.Promoted.End}
 	case p.Order.Goal != Take && p.obstacle().Text == "", p.Rules.ServesEarly && seen.isTruncated:
 		return Serve, replica.EpochEnd{}
 	case p.Order.Goal != Take, seen.isTruncated, !p.mayTruncate():
@@ -94,6 +97,12 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	// With its own last epoch, a replica truncates exactly there. It does so even at its log end, which drops empty epochs.
 	seen.connection = f.Connection
 	return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: min(p.Order.Cut, f.Offset)}
+}
+
+// hasTruncatedRecords reports whether a replica has mirrored records that the standby's promotion has removed (R40).
+func (p *Partition) hasTruncatedRecords(f Fetch) bool {
+	promoted := p.Order.Promoted
+	return promoted.Epoch > 0 && f.LastEpoch < promoted.Epoch && f.Offset > promoted.End && f.Offset > f.LogStart
 }
 
 // mayTruncate reports whether every replica has shown that the vault holds all its records, and none can get others.

@@ -3,6 +3,7 @@ package takeover
 import (
 	"slices"
 
+	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 )
 
@@ -66,6 +67,10 @@ type Order struct {
 	Epoch types.LeaderEpoch `json:"epoch,omitempty"`
 	// Proof is the stored one, from the goal Feed on.
 	Proof Proof `json:"proof,omitzero"`
+	// Follows is set if the standby's log was mirrored when the copy began. The replicas then follow its log start.
+	Follows bool `json:"follows,omitempty"`
+	// Promoted has the first epoch of such a log after its promotion, and the offset at which its mirrored records end.
+	Promoted replica.EpochEnd `json:"promoted,omitzero"`
 	// Final is the end of the fenced log, with the goal HandBack.
 	Final types.Offset `json:"final,omitempty"`
 }

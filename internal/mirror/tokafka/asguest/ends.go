@@ -60,7 +60,11 @@ func (svc *Service) CopiedBelow(tp types.TopicPartition) types.Offset {
 func (svc *Service) serveEnds(ctx context.Context, h peer.Header, q endsQuery) (all []topicEnds, _ error) {
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(h.Mirror)
-	if !exists || !e.Record.Return.Active() || e.Record.Return.ID != q.Return {
+	var ret *meta.Return
+	if exists {
+		ret = e.Record.WithFollower().Return
+	}
+	if !ret.Active() || ret.ID != q.Return {
 		return nil, errors.New("the return is not in this broker's metadata")
 	}
 	svc.mu.Lock()
@@ -76,7 +80,7 @@ func (svc *Service) serveEnds(ctx context.Context, h peer.Header, q endsQuery) (
 			}
 			end := highWatermark(p)
 			if q.IsFinal {
-				end = finalEnd(ctx, p, e.Record.Return)
+				end = finalEnd(ctx, p, ret)
 			}
 			if end != types.NoOffset {
 				own.Ends[n] = end

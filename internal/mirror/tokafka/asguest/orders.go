@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/replica"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -35,7 +36,12 @@ func ordersOf(
 				break
 			}
 			order := orderOf(ret, t, p)
-			order.Epoch = neededEpoch(local(t, int32(n)), ret)
+			here := local(t, int32(n))
+			order.Epoch, order.Follows = neededEpoch(here, ret), ret.IsFollower
+			if ret.IsFollower && here.LastPromotion() != nil && !here.IsMirror() {
+				promotion, _ := here.Timelines.Last()
+				order.Promoted = replica.EpochEnd{Epoch: promotion.FirstEpoch, End: promotion.FirstOffset}
+			}
 			own.Partitions = append(own.Partitions, order)
 		}
 		orders.Topics = append(orders.Topics, own)

@@ -59,14 +59,14 @@ func twoPrimaries(lost []types.TopicPartition) error {
 }
 
 // heldTopics names the topics with a partition that only the guest may lead. The return itself gives back those that have been
-// deleted here.
+// deleted here, but a follower deletes them.
 func (d *Return) heldTopics() (topics []string) {
 	if d.Ret.Phase.IsCommitted() {
 		return nil
 	}
 	image := d.Env.Node.Image()
 	for _, t := range d.Ret.Topics {
-		if _, exists := image.Topic(t.ID); exists && slices.ContainsFunc(t.Partitions, isHeld) {
+		if _, exists := image.Topic(t.ID); (exists || d.Ret.IsFollower) && slices.ContainsFunc(t.Partitions, isHeld) {
 			topics = append(topics, t.Name)
 		}
 	}

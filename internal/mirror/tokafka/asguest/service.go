@@ -74,17 +74,18 @@ func (svc *Service) ordersHere(ctx context.Context, mirror string, f forwarded) 
 	if !exists || e.ModRevision < f.Revision || localstate.ControllerOf(image) != svc.env.Node.NodeID() {
 		return takeover.Orders{}, errors.New("the controller has changed, or its metadata is behind")
 	}
-	ret := e.Record.Return
+	rec := e.Record.WithFollower()
+	ret := rec.Return
 	if ret == nil {
 		return versioned(takeover.Orders{Leave: true}, f.Report), nil
 	}
-	d := svc.deskOf(e.Record)
+	d := svc.deskOf(rec)
 	d.receive(f.Report, clock.Now(ctx))
 	offered, isDismissed := d.standing(ret, f.Report.BrokerEpoch)
 	if isDismissed || !needsGuest(ret) {
 		return versioned(takeover.Orders{Return: ret.ID, ClusterID: ret.ClusterID, Leave: true}, f.Report), nil
 	}
-	orders := ordersOf(e.Record, offered, func(t *meta.ReturnTopic, n int32) *meta.PartitionRecord {
+	orders := ordersOf(rec, offered, func(t *meta.ReturnTopic, n int32) *meta.PartitionRecord {
 		rec, _ := image.Partition(t.ID, n)
 		return rec
 	})
