@@ -42,6 +42,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		isPassed := func(n verdict.Note) bool { return n.Area == verdict.ExactlyOnce && n.Level == verdict.Pass }
 		check.Items = append(slices.DeleteFunc(slices.Clone(check.Items), isPassed), split...)
 	}
+	check.Items = slices.Concat(check.Items, m.returns.FollowerItems(ctx, name))
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

@@ -47,7 +47,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Truncation = truncation.Offered(image, e.Record)
 		f.DeletedTopics = e.Record.CurrentStay().Topics
 		if ret := e.Record.Return; ret != nil {
-			if r, err := m.returns.Status(ctx, st.Mirror); err == nil { // it fails if the mirror has just been deleted
+			if r, err := m.returns.ReturnStatus(ctx, st.Mirror); err == nil { // it fails if the mirror has just been deleted
 				f.Return, f.ReturnedAt = &r, ret.OpenedAt
 			}
 		}
@@ -76,6 +76,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.IgnoresACLs = image.ACLs().Len() > 0 && !m.env.Config.Security.Authorizes()
 	}
 	s := situation.Describe(f)
+	situation.AddFollower(s, m.returns.FollowerItems(ctx, st.Mirror))
 	switch s.State {
 	case status.SituationSourceDown, status.SituationSourceDegraded, status.SituationFailedOver:
 		situation.AddNotMirroredAgain(s, m.returns.Remirrored().NotMirroredAgain(ctx, st))

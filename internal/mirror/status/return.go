@@ -47,6 +47,8 @@ type ReturnStatus struct {
 	CaughtUp  bool         `json:"caughtUp,omitempty"`
 	CopyOnly  bool         `json:"copyOnly,omitempty"`
 	StartedAt types.Millis `json:"startedAt"`
+	// Follower is set if Kafka has begun to follow while the topics were mirrored.
+	Follower bool `json:"follower,omitempty"`
 	// PauseMs is the time from the fence until Kafka was ready for clients.
 	PauseMs types.Millis `json:"pauseMs,omitempty"`
 	// Total, Copied and Verified count offsets.

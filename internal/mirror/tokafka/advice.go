@@ -98,10 +98,26 @@ func advice(rec *meta.MirrorRecord, routes localstate.Routes) []note.Note {
 		return clientAdvice(rec, routes)
 	}
 	lines := phaseAdvice(ret)
+	if ret == rec.Follower {
+		lines = followerAdvice(ret)
+	}
 	if ret.Phase == meta.ReturnAborted && ret.Force && ret.ClusterID == rec.SourceClusterID && len(rec.SourceFence.LimitedNames()) > 0 {
 		lines = append(lines, fmt.Sprintf("The return may have removed Kafka's fence. Once Kafka is back, run `tidemark mirror fence %s`.", rec.Name))
 	}
 	return outcomeFirst(lines)
+}
+
+// followerAdvice describes a follower whose cutover has not been requested.
+func followerAdvice(ret *meta.Return) []string {
+	switch {
+	case ret.Phase == meta.ReturnAborting:
+		return []string{"The follower is being aborted. If its Kafka is lost, add --force."}
+	case ret.Phase != meta.ReturnAborted:
+		return []string{"Kafka follows this cluster, and serves no clients until a switchover or a failover ends on it."}
+	case ret.Force:
+		return append([]string{"The follower was aborted. Delete its topics at Kafka, because they are incomplete."}, leftovers(ret)...)
+	}
+	return []string{"The follower was aborted. Delete its topics at Kafka, because they are incomplete."}
 }
 
 // outcomeFirst ranks the lines of phaseAdvice and restoreAdvice.

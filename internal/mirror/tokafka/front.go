@@ -30,6 +30,9 @@ func (op operation) slot(rec *meta.MirrorRecord) **meta.Return {
 	if op == restoring {
 		return &rec.SourceRestore
 	}
+	if rec.WithFollower() != rec {
+		return &rec.Follower
+	}
 	return &rec.Return
 }
 
@@ -102,13 +105,20 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 	ret.StartedAt = svc.env.Node.Now()
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		failedOver := op == restoring && now.Want == meta.WantStopped
-		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
+		if now.StartID != rec.StartID || failedOver || now.WithFollower().Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
 		if planning.IsOutdated(before, svc.env.Node.Image()) {
 			return op.stale(rec.Name, c.plan)
 		}
-		*op.slot(now) = ret
+		switch {
+		case ret.IsFollower:
+			now.Follower = ret
+		case op == returning:
+			now.Return, now.Follower = ret, nil
+		default:
+			now.SourceRestore = ret
+		}
 		return nil
 	})
 }

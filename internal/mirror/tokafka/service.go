@@ -96,6 +96,9 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 	if err != nil {
 		return status.ReturnPlan{}, err
 	}
+	if rec.Follower.Active() {
+		return svc.previewFollower(ctx, rec, r)
+	}
 	if rec.Return.Active() {
 		return svc.plans.PreviewResume(ctx, rec, r)
 	}
@@ -111,6 +114,13 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 
 // Start records a confirmed plan, or resumes the one in progress. The return continues in the background.
 func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	if err == nil && rec.Follower.Active() && !r.Follow {
+		err = svc.takeOver(ctx, rec, r)
+	}
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
 	return svc.start(ctx, returning, name, confirmation{plan: r.Plan, adminConfig: r.AdminConfig, accept: r.Accept,
 		isFinished: func(rec *meta.MirrorRecord) bool { return svc.isFinished(rec, r) },
 		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.planWithUnreplayed(ctx, rec, r) },
@@ -121,7 +131,7 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 // planWithUnreplayed plans a return that is about to begin.
 func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
 	ret, err := svc.plans.PlanReturn(ctx, rec, r)
-	if err == nil {
+	if err == nil && !ret.IsFollower { // that does it when it takes over
 		ret.AfterSwitchover = (&adoption.Promotion{Mirror: rec}).Lossless()
 		ret.Unreplayed = svc.recovery.Unreplayed(ctx, rec)
 		err = svc.plans.SaveOldTail(ctx, rec, ret)
@@ -136,7 +146,7 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 	writable = slices.DeleteFunc(writable, func(t string) bool { // the return has left these out
 		return sourceloss.WasKeptTopic(image, rec, t) && !planning.Names(r, t)
 	})
-	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
+	return err == nil && !r.Follow && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
 		planning.CheckResume(rec, r) == nil &&
 		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&
 		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
@@ -144,6 +154,12 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 
 // resume applies the options that can change while a return is in progress.
 func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (amendment, error) {
+	if r.Follow && rec.WithFollower().Return.IsFollower { // only a request without it begins or ends the cutover
+		return func(*meta.MirrorRecord) error { return nil }, nil
+	}
+	if rec.Follower.Active() {
+		return nil, returning.stale(rec.Name, r.Plan)
+	}
 	if err := planning.CheckHalt(rec); err != nil {
 		return nil, err
 	}
@@ -164,6 +180,7 @@ func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status
 // Abort reopens this cluster and restores Kafka's settings, in the background.
 func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
 	return svc.amend(ctx, returning, name, r.AdminConfig, func(now *meta.MirrorRecord) error {
+		now = now.WithFollower()
 		isRestored := now.Return.Restore != host.RestoreOf(svc.env.Node.Image()) // a backup does not know what followed it
 		if now.Return.Phase == meta.ReturnSaving && !isRestored {
 			findings.RecordNothingDeleted(now.Return)

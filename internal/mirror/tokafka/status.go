@@ -13,17 +13,30 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
-// Status reports a mirror's newest return. Any node can be asked.
+// Status reports a mirror's follower, or else its newest return. Any node can be asked.
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
-	st, err := svc.statusHere(name)
+	rec, err := svc.mirror(name)
+	if err != nil || rec.WithFollower() == rec {
+		return svc.ReturnStatus(ctx, name)
+	}
+	st, err := svc.statusOf(rec.WithFollower())
+	if err != nil {
+		return st, err
+	}
+	return svc.withProgress(ctx, opStatus, st), nil
+}
+
+// ReturnStatus is Status without the follower.
+func (svc *Service) ReturnStatus(ctx context.Context, name string) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	st, err := svc.statusOf(rec)
 	if err != nil {
 		return st, err
 	}
 	st = svc.withProgress(ctx, opStatus, st)
-	rec, err := svc.mirror(name)
-	if err != nil {
-		return st, err
-	}
 	svc.recovery.AddToReturn(ctx, rec, &st)
 	if st.Phase == meta.ReturnDone {
 		err = svc.addStranded(ctx, &st)
@@ -61,7 +74,11 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	if err != nil {
 		return status.ReturnStatus{}, err
 	}
-	ret := rec.Return
+	return svc.statusOf(rec.WithFollower())
+}
+
+func (svc *Service) statusOf(rec *meta.MirrorRecord) (status.ReturnStatus, error) {
+	name, ret := rec.Name, rec.Return
 	if ret == nil {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
@@ -88,7 +105,7 @@ func (svc *Service) Review(ctx context.Context, name string) (status.ReturnStatu
 func (svc *Service) Waiting(ctx context.Context, name string) (status.ReturnStatus, error) {
 	rec, err := svc.mirror(name)
 	if err != nil || rec.Return != nil {
-		return svc.Status(svc.recovery.AskOnce(ctx, name), name)
+		return svc.ReturnStatus(svc.recovery.AskOnce(ctx, name), name)
 	}
 	st := status.ReturnStatus{Mirror: name, Bootstrap: rec.Bootstrap, Secured: mirrorconfig.IsSecured(rec)}
 	svc.recovery.AddToReturn(ctx, rec, &st)

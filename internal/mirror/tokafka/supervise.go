@@ -27,7 +27,7 @@ func (svc *Service) Notice(image *meta.Image) {
 	hasWork := passwords.AreStored(image)
 	for e := range image.Mirrors() {
 		svc.recovery.Notice()
-		hasWork = hasWork || e.Record.Return != nil || e.Record.SourceRestore != nil || e.Record.SourceFence != nil
+		hasWork = hasWork || e.Record.WithFollower().Return != nil || e.Record.SourceRestore != nil || e.Record.SourceFence != nil
 	}
 	for e := range image.Ledger() { // after a rollback, the mirror copies a saved tail
 		hasWork = hasWork || e.Record.Kind == meta.LedgerSaved
@@ -95,7 +95,7 @@ func (svc *Service) supervise() {
 		}
 		svc.worker.CloseSessions(func(mirror string) bool {
 			rec, err := svc.mirror(mirror)
-			return err != nil || rec.Writing() == nil
+			return err != nil || rec.WithFollower().Writing() == nil
 		})
 	}
 }
@@ -106,7 +106,7 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 		return due
 	}
 	for e := range image.Mirrors() {
-		if ret := e.Record.Writing(); ret != nil {
+		if ret := e.Record.WithFollower().Writing(); ret != nil {
 			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
 				isAmended := ret.Following != nil && ret.Following.Amendment.Phase == meta.ReturnPreparing
 				if ret == e.Record.Return && (ret.Phase == meta.ReturnPreparing || isAmended) {
@@ -132,7 +132,7 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	defer clock.Stop(ctx, cancel, &measuring)
 	clock.Go(ctx, &measuring, func() { svc.drivers.Measure(ctx, e) })
 	op := svc.drivers.Open(e)
-	if e.Record.Writing().ToSource != nil {
+	if op.Ret.ToSource != nil {
 		sourcerestore.Drive(ctx, op, svc.history)
 		return
 	}

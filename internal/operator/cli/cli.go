@@ -58,7 +58,7 @@ type grammar struct {
 	Cluster clustercmd.ClusterCmd `cmd:"" help:"Manage nodes, upgrades and metadata backups."`
 	Vault   mirrorcmd.VaultCmd    `cmd:"" help:"Inspect and replay records saved from log truncations."`
 	Archive archivecmd.ArchiveCmd `cmd:"" help:"Verify and prune the archive, or rebuild a cluster from it."`
-	Kafka   kafkacmd.KafkaCmd     `cmd:"" help:"Work on Apache Kafka's own files."`
+	Kafka   kafkaCmd              `cmd:"" help:"Let Apache Kafka follow a mirror, or work on its own files."`
 	Events  mirrorcmd.EventsCmd   `cmd:"" help:"List truncations, failovers, failures and alerts."`
 	Log     nodecmd.LogCmd        `cmd:"" help:"Dump or verify a partition's files."`
 	Config  nodecmd.ConfigCmd     `cmd:"" help:"Look up configuration keys."`
@@ -157,4 +157,10 @@ func report(err error, s cmdenv.Streams, t cmdenv.Target) int {
 		fmt.Fprintln(s.Err, "tidemark:", t.Runnable(err.Error()))
 		return exitFailed
 	}
+}
+
+// kafkaCmd is `tidemark kafka …`. A follower shares its code with the commands of a mirror.
+type kafkaCmd struct {
+	kafkacmd.KafkaCmd
+	Follow mirrorcmd.FollowCmd `cmd:"" help:"Let this Kafka follow a mirror, so that a switchover or a failover ends on it."`
 }

@@ -75,12 +75,16 @@ func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	req.Usable = usableNotice(w, r)
+	returns := s.node.Mirrors().Returns()
+	if err := returns.CheckFollower(r.Context(), r.PathValue("name"), nil); err != nil {
+		return err
+	}
 	// An operator who interrupts it before it has promoted takes it back.
 	st, err := s.node.Mirrors().Switchover(r.Context(), r.PathValue("name"), req)
 	if err != nil {
 		return err
 	}
-	st.Findings = briefing.Switchover(st, req.DryRun)
+	st.Findings = append(briefing.Switchover(st, req.DryRun), returns.FollowerStep(st.Mirror)...)
 	return answer(w, st)
 }
 

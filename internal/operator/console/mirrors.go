@@ -110,6 +110,10 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	returns := s.node.Mirrors().Returns()
+	if err := returns.CheckFollower(r.Context(), r.PathValue("name"), req.Topics); err != nil {
+		return err
+	}
 	// The operator's decision stands once it has been sent: it doesn't end with the connection.
 	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), status.FailoverOrder{
 		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan, Usable: usableNotice(w, r),
@@ -118,7 +122,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	st.Findings = briefing.Promotion(st, false)
+	st.Findings = append(briefing.Promotion(st, false), returns.FollowerStep(st.Mirror)...)
 	if r.URL.Query().Get("partitions") == "abridged" {
 		st.Abridge()
 	}

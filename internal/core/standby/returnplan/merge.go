@@ -34,17 +34,22 @@ func Merge(r, plan *meta.Return) {
 	}), planrecord.CompareOffsets)
 	mergeDeletions(r, plan.Deletions)
 
-	pending.Revoked = without(r.ACLs, func(b acl.Binding) bool {
-		_, isPlanned := slices.BinarySearchFunc(plan.ACLs, b, acl.Compare)
+	var shared []acl.Binding
+	if plan.Following != nil {
+		shared = plan.Following.SharedACLs
+	}
+	planned := union(plan.ACLs, shared, acl.Compare)
+	pending.Revoked = without(union(r.ACLs, r.Following.SharedACLs, acl.Compare), func(b acl.Binding) bool {
+		_, isPlanned := slices.BinarySearchFunc(planned, b, acl.Compare)
 		return isPlanned
 	})
 	switch {
 	case mustSave:
 		pending.Phase = meta.ReturnSaving
-	case len(plan.Topics) > 0 || !slices.Equal(r.ACLs, plan.ACLs):
+	case len(plan.Topics)+len(pending.Revoked) > 0 || !slices.Equal(r.ACLs, plan.ACLs):
 		pending.Phase = meta.ReturnPreparing
 	}
-	r.Following.Amendment = pending
+	r.Following.Amendment, r.Following.SharedACLs = pending, shared
 	r.Carry, r.ACLs, r.Users, r.Defaults = plan.Carry, plan.ACLs, plan.Users, plan.Defaults
 	r.Quotas = mergeQuotas(r.Quotas, plan.Quotas)
 	r.LiftFence = r.LiftFence || plan.LiftFence

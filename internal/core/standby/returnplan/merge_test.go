@@ -2,8 +2,10 @@ package returnplan
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -17,5 +19,14 @@ func TestAdviceForTwoTailsOfATopic(t *testing.T) {
 		if got := mergeReplays(c.a, c.b); fmt.Sprint(got.Scope, " ", got.Rewritten) != c.want {
 			t.Errorf("%+v and %+v: %+v, want %s", c.a, c.b, got, c.want)
 		}
+	}
+}
+
+func TestAFollowerLosesAnACLThatItAlreadyHad(t *testing.T) {
+	kept, revoked := acl.Binding{Principal: "User:kept"}, acl.Binding{Principal: "User:revoked"}
+	stored := &meta.Return{IsFollower: true, Following: &meta.Following{SharedACLs: []acl.Binding{kept, revoked}}}
+	Merge(stored, &meta.Return{Following: &meta.Following{SharedACLs: []acl.Binding{kept}}})
+	if got := stored.Following.Amendment; got.Phase != meta.ReturnPreparing || !slices.Equal(got.Revoked, []acl.Binding{revoked}) {
+		t.Errorf("the amendment is %+v", got)
 	}
 }

@@ -70,8 +70,8 @@ func Plan(f *Facts, r returnapi.ReturnRequest, way Way) Result {
 	r = Normalized(r)
 	p := newPlanning(f, r, &meta.Return{
 		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
-		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
-		InOrder: !r.AnyOrder && len(r.Deliver) > 0, Guest: r.Guest,
+		CopyOnly: r.CopyOnly || r.Follow, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
+		InOrder: !r.AnyOrder && len(r.Deliver) > 0, Guest: r.Guest, IsFollower: r.Follow,
 	})
 	p.way = way
 	p.Draft.Notes.AddFor(findings.TopicsStay, f.Skipped...)
@@ -142,7 +142,8 @@ func (p *Planning) decide() {
 func (p *Planning) finish() {
 	d, ret := p.Draft, p.Draft.Return
 	noteExpiredTails(p)
-	if p.Facts.Early {
+	isPremature := p.Facts.Early && !ret.IsFollower
+	if isPremature {
 		d.Notes.Add(noteEarly)
 	}
 	p.Shown.Routine = d.Notes.MoveRoutineLast()
@@ -152,7 +153,7 @@ func (p *Planning) finish() {
 	if len(p.Facts.Unselected) > 0 {
 		findings.Record(ret, findings.Unselected)
 	}
-	if !d.IsBlocked() && !p.Facts.Early {
+	if !d.IsBlocked() && !isPremature {
 		ret.Plan = withHanging(writeback.PlanID(ret), ret.Hanging)
 		p.Shown.Plan = ret.Plan
 	}

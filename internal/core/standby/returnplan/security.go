@@ -275,3 +275,15 @@ func differentTopics(p *Planning) []returnapi.Difference {
 	}
 	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
 }
+
+// SharedACLs returns the mirrored ACLs that Kafka has without a return, sorted. It leaves out those that its brokers may need.
+func SharedACLs(security Security) (shared []acl.Binding) {
+	present := bindings(security.KafkaACLs.Items)
+	for _, a := range security.ACLs {
+		if present[a.Binding] && !a.IsExcluded && !a.IsForeign && !outcome.RemovesBrokerGrant([]acl.Binding{a.Binding}) {
+			shared = append(shared, a.Binding)
+		}
+	}
+	slices.SortFunc(shared, acl.Compare)
+	return shared
+}

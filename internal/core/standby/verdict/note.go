@@ -39,6 +39,8 @@ const (
 	Quorum       Area = "quorum"
 	// WayBack is checked once the source has responded.
 	WayBack Area = "way-back"
+	// Follower is checked only while a Kafka follows the mirror.
+	Follower Area = "follower"
 )
 
 // Kind says what a note means for completeness. Notes without one concern readiness only.

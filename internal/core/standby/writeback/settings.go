@@ -82,6 +82,8 @@ type Needs struct {
 	Gaps bool
 	// Guest is set if Kafka's replicas fetch the records. They check none of them, so the other needs do not apply.
 	Guest bool `json:",omitempty"`
+	// Follower is set with Guest if the records can still be truncated, and an outage must not count as their age.
+	Follower bool `json:",omitempty"`
 }
 
 func (c Configs) present(key string) (value string, known bool) {
@@ -116,7 +118,12 @@ func (c Configs) Number(key string) int64 {
 // during returns the values with which Kafka accepts each batch unchanged and keeps it until it is verified.
 func (c Configs) during(n Needs) map[string]string {
 	if n.Guest { // Kafka must elect none of its own replicas if the guest dies
-		return map[string]string{MinISR: "1", UncleanElection: "false"}
+		values := map[string]string{MinISR: "1", UncleanElection: "false"}
+		if n.Follower {
+			values[RetentionMs], values[RetentionBytes] = "-1", "-1"
+			values[CompactionLag], values[MaxCompactionLag] = unlimited, unlimited
+		}
+		return values
 	}
 	atLeast := func(key string) string { return strconv.FormatInt(max(c.Number(key), n.BatchBytes), 10) }
 	values := map[string]string{

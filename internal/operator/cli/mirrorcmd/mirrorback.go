@@ -184,6 +184,9 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	if endsOnFollower(st) {
+		return c.handToFollower(ctx, s, cl, st, c.withAdminFiles(st.Findings))
+	}
 	return cmp.Or(c.Report(s, c.withAdminFiles(st.Findings), st, func() cmdenv.Table { return promotionTable(st) }),
 		undone(st, st.Findings))
 }

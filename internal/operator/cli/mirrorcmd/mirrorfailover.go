@@ -74,6 +74,9 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	notes := slices.Concat(st.Findings, openTransactions(ctx, cl, c.Name, c.Topic))
+	if endsOnFollower(st) && unpromoted(st, nil) == 0 && !note.Has(st.Findings, status.FindingUnfinished) {
+		return c.handToFollower(ctx, s, cl, st, notes)
+	}
 	if err := c.Report(s, notes, st, func() cmdenv.Table {
 		return promotionTable(st)
 	}); err != nil {

@@ -77,6 +77,12 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 		return fmt.Errorf("--broker-config: %w", err)
 	}
 	defer c.guest.Close()
+	if r.Follow {
+		if len(r.To) == 0 {
+			r.To = site.Bootstrap()
+		}
+		return c.runAsFollower(ctx, s, cl, r)
+	}
 	if c.DryRun {
 		_, err := c.confirmPlan(ctx, s, cl, r)
 		return err

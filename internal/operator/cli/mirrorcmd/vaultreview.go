@@ -26,6 +26,9 @@ func finishedReturn(ctx context.Context, t cmdenv.Target, mirror string) (st sta
 		return st, err
 	}
 	st, err = cl.ReturnStatus(ctx, mirror)
+	if err == nil && st.Follower && st.Phase != meta.ReturnDone { // that has the place of the last return
+		st, err = cl.ReturnWaiting(ctx, mirror)
+	}
 	if err == nil && st.Phase != meta.ReturnDone {
 		err = fmt.Errorf("the last return of mirror %s is %s, not done; name single entries by their ids", mirror, st.Phase)
 	}

@@ -22,7 +22,9 @@ var (
 		"take much longer. If a reassignment has left it behind, remove "+throttledFollowers+" from")
 	noteTruncate = returnplan.Routine("mode", "Kafka's replicas truncate their unmirrored records, which are then only in the "+
 		"vault, and fetch those written here at the same offsets. An abort does not bring them back. That applies to")
-	noteRebuild = returnplan.Routine("mode", "Kafka's topic is DELETED and recreated, as it was here. An abort does not bring it back")
+	// An amendment tries again, because a broker can still show a copy that the follower has deleted.
+	blockExisting = returnplan.Blocker("wait", "A follower creates all of its topics. Delete these at Kafka")
+	noteRebuild   = returnplan.Routine("mode", "Kafka's topic is DELETED and recreated, as it was here. An abort does not bring it back")
 )
 
 // Place implements returnplan.Way.
@@ -46,7 +48,10 @@ func (w *way) Place(t *returnplan.TopicDraft) {
 	case t.At.Partitions < len(t.Surveys):
 		t.Whole.Draft.Require(t.Name, acl.Alter)
 	}
-	if plan.Mode == meta.ModeRebuild {
+	if t.Whole.Request.Follow && t.At != nil {
+		t.Add(blockExisting)
+	}
+	if plan.Mode == meta.ModeRebuild || t.Whole.Request.Follow {
 		t.Whole.Draft.Require(t.Name, acl.Delete)
 	}
 	for n, s := range t.Surveys {
@@ -120,7 +125,7 @@ func placeAdded(t *returnplan.TopicDraft) {
 // Adapt implements returnplan.Way.
 func (w *way) Adapt(t *returnplan.TopicDraft, _ writeback.Forecast) {
 	if t.Target.Failure == nil {
-		t.PlanSettings(writeback.Needs{Guest: true})
+		t.PlanSettings(writeback.Needs{Guest: true, Follower: t.Whole.Request.Follow})
 		if !t.Plan.Recreates() && t.Target.Configs.Set[throttledFollowers] != "" {
 			t.Add(noteThrottled)
 		}

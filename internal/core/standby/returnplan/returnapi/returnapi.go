@@ -67,6 +67,9 @@ type ReturnRequest struct {
 	KeepBrokerSettings bool `json:"keepBrokerSettings,omitempty"`
 	// Guest lets Kafka follow a temporary broker, which `tidemark mirror return --broker-config` runs.
 	Guest bool `json:"guest,omitempty"`
+	// Follow lets the Kafka at To follow a guest while the topics are still mirrored, as `tidemark kafka follow` does. A request
+	// without it lets that Kafka take over, after a promotion.
+	Follow bool `json:"follow,omitempty"`
 	// CopyOnly keeps copying without fencing, until a request without it.
 	CopyOnly bool `json:"copyOnly,omitempty"`
 	// MoveClients takes running clients along, instead of waiting for the consumers to be stopped.

@@ -112,6 +112,9 @@ func keepProofs(stored, prepared *meta.ReturnTopic) {
 func (d *returnDriver) withdraw(ctx context.Context, topics []string) error {
 	prepared := d.Ret.HasPrepared(topics[0])
 	topics = keep(topics, func(name string) bool { return d.Ret.HasPrepared(name) == prepared }) // the next driver takes the rest
+	if prepared && d.Ret.IsFollower {
+		return d.dropCopies(ctx, topics)
+	}
 	part := d.partOfPlan(meta.ReturnAborting, topics)
 	part.Prepared = prepared
 	aborted := part.Clone()

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnway"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -24,7 +25,7 @@ import (
 // Pending is what has changed here since a return's plan was made or last amended. All lists are sorted.
 type Pending struct {
 	// Added topics have been created, Changed ones have other settings, more partitions or deleted records, and Gone ones
-	// have been deleted.
+	// have been deleted. A follower's topic is also gone if its logs have been rewritten.
 	Added, Changed, Gone []string
 	// Others is set if the stay has other changes: deletions, ACLs, quotas, users or group configs.
 	Others bool
@@ -52,22 +53,27 @@ func Find(image *meta.Image, rec *meta.MirrorRecord) (p Pending) {
 	}
 	defaults := defaultsOf(image, rec)
 	for _, t := range ret.Topics {
-		if local, exists := image.Topic(t.ID); !exists {
+		local, exists := image.Topic(t.ID)
+		isOutdated := exists && ret.IsFollower && (isRewritten(image, local, &t) || sourceloss.WasKeptTopic(image, rec, t.Name))
+		if !exists || isOutdated {
 			p.Gone = append(p.Gone, t.Name)
-		} else if topicBasis(image, rec, local, defaults, returnway.Of(ret)) != t.Basis {
+		} else if topicBasis(image, rec, local, defaults, ret) != t.Basis {
 			p.Changed = append(p.Changed, t.Name)
 		}
 	}
 	writable, _, _ := localstate.Returnable(image, rec) // the plan has parsed the same filter
+	if ret.IsFollower {
+		writable = Followable(image, rec)
+	}
 	for _, name := range writable {
 		local, _ := image.TopicByName(name)
 		first, _ := image.Partition(local.ID, 0)
 		isCreatedHere := len(first.Promotions) == 0
-		if ret.Topic(name) == nil && isCreatedHere && Selects(ret, name) {
+		if ret.Topic(name) == nil && (isCreatedHere || ret.IsFollower) && Selects(ret, name) {
 			p.Added = append(p.Added, name)
 		}
 	}
-	p.Others = stayBasis(image, rec) != ret.Following.Basis
+	p.Others = stayBasis(image, rec, ret) != ret.Following.Basis
 	return p
 }
 
@@ -81,9 +87,12 @@ func Stamp(plan *meta.Return, image *meta.Image, rec *meta.MirrorRecord) {
 	defaults := defaultsOf(image, rec)
 	for i, t := range plan.Topics {
 		local, _ := image.Topic(t.ID)
-		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults, returnway.Of(plan))
+		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults, plan)
+		if plan.IsFollower {
+			stampLogs(image, local, &plan.Topics[i])
+		}
 	}
-	plan.Following.Basis = stayBasis(image, rec)
+	plan.Following.Basis = stayBasis(image, rec, plan)
 }
 
 func digest(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)[:8]) }
@@ -111,10 +120,13 @@ func WasShortened(rec *meta.MirrorRecord, topic *meta.Topic) bool {
 	})
 }
 
-func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string, way returnway.Way) string {
+func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string, plan *meta.Return) string {
 	h, t := sha256.New(), topic.Record
 	fmt.Fprintf(h, "%d %q\n", t.Partitions, defaults)
-	if !way.SuspendsRetention && WasShortened(rec, topic) { // records may be gone under the same settings
+	if plan.IsFollower {
+		addSourceSettings(h, image, t)
+	}
+	if !returnway.Of(plan).SuspendsRetention && WasShortened(rec, topic) { // records may be gone under the same settings
 		fmt.Fprintln(h, "shortened", rec.CurrentStay().Repeats)
 	}
 	for p := range image.PartitionsOf(topic.ID) {
@@ -131,9 +143,12 @@ func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, de
 }
 
 // stayBasis covers each recorded item with its present state, because an item is recorded only once.
-func stayBasis(image *meta.Image, rec *meta.MirrorRecord) string {
+func stayBasis(image *meta.Image, rec *meta.MirrorRecord, plan *meta.Return) string {
 	h, stay := sha256.New(), rec.CurrentStay()
 	fmt.Fprintln(h, len(stay.Topics), len(stay.Offsets), stay.Repeats, stay.Incomplete)
+	if plan.IsFollower {
+		addAccess(h, image)
+	}
 	for _, b := range stay.ACLs {
 		fmt.Fprintln(h, "acl", image.ACLs().Has(b))
 	}

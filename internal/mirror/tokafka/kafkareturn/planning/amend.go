@@ -25,6 +25,9 @@ func (g *gatherer) stamp(result returnplan.Result) {
 		Topics: r.Topics, Append: r.Append, Rebuild: r.Rebuild, Renumber: r.Renumber, AllowExpiry: r.AllowExpiry,
 		NoCarry: r.NoCarry, ReplicationFactor: r.ReplicationFactor, Brokers: g.facts.Kafka.Brokers,
 	}
+	if ret.IsFollower {
+		ret.Following.SharedACLs = returnplan.SharedACLs(g.facts.Security)
+	}
 	following.Stamp(ret, g.image, g.rec)
 	for i, t := range ret.Topics {
 		ret.Topics[i].ReplacesMirrored = t.Mode == meta.ModeRebuild && g.topic(t.Name).WasMirrored
@@ -71,7 +74,7 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 func carriesAccess(rec *meta.MirrorRecord) bool {
 	stay, carry := rec.CurrentStay(), rec.Return.Carry
 	carriesAll := slices.Contains(carry, meta.CarryACLs) || slices.Contains(carry, meta.CarryQuotas)
-	return carriesAll || len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0
+	return carriesAll || rec.Return.IsFollower || len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0
 }
 
 // lacksBrokers reports whether a topic would get fewer replicas than before one of Kafka's brokers has stopped.
@@ -88,8 +91,9 @@ func (g *gatherer) gatherChanges(ctx context.Context, pending following.Pending)
 	g.request = status.ReturnRequest{
 		Topics: options.Topics, Renumber: options.Renumber, AllowExpiry: options.AllowExpiry, Accept: ret.Accepted,
 		Carry: ret.Carry, NoCarry: options.NoCarry, ReplicationFactor: options.ReplicationFactor,
-		NoDeliver: true, KeepBrokerSettings: true, Guest: ret.Guest,
+		NoDeliver: true, KeepBrokerSettings: true, Guest: ret.Guest, Follow: ret.IsFollower,
 	}
+	f.Early = ret.IsFollower && g.rec.Want != meta.WantStopped
 	g.topics = append(append([]string{}, pending.Added...), pending.Changed...) // nil would stand for all of Kafka's
 	slices.Sort(g.topics)
 	writable, _, err := localstate.Returnable(g.image, g.rec)

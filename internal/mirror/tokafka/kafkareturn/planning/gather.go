@@ -122,6 +122,9 @@ func (g *gatherer) selectTopics(context.Context) error {
 	f.Early = len(topics) == 0 && len(r.To) > 0 && g.rec.Want == meta.WantRunning
 	if f.Early {
 		topics = f.Mirror.StillMirrored
+	} else if r.Follow {
+		return fmt.Errorf("a follower can begin only while all topics of mirror %s are being mirrored: %w; "+
+			"after a failover, use `tidemark mirror return %[1]s --to`", g.rec.Name, status.ErrState)
 	}
 	for _, name := range topics {
 		if len(r.Topics) == 0 || planrecord.Has(r.Topics, name) {
@@ -173,7 +176,7 @@ func (g *gatherer) identifyKafka(ctx context.Context) error {
 		err = errors.New("the other cluster runs Tidemark; create a mirror of this cluster there, " +
 			"run `tidemark mirror failback NAME` on it, and then a switchover")
 	case err == nil && g.facts.Early && md.ClusterID == g.rec.SourceClusterID:
-		err = errors.New("--to names the mirror's own source, which is the primary")
+		err = errors.New("that Kafka is the mirror's own source, which is the primary")
 	}
 	if err != nil {
 		return fmt.Errorf("mirror %s: %w: %w", g.rec.Name, status.ErrState, err)
@@ -321,7 +324,7 @@ func (g *gatherer) describeMirror() {
 		m.Last = &meta.Return{Phase: last.Phase, Prepared: last.Prepared, Topics: last.Topics, OldOffsets: last.OldOffsets}
 	}
 	for e := range g.image.Mirrors() {
-		other := e.Record.Return
+		other := e.Record.WithFollower().Return
 		if other.Active() && (other.ClusterID == g.ret.ClusterID || slices.ContainsFunc(g.topics, g.image.IsReturning)) {
 			m.OtherReturns = append(m.OtherReturns, e.ID)
 		}

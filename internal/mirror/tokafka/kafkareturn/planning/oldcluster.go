@@ -3,6 +3,7 @@ package planning
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/protocol/source"
 )
 
@@ -41,6 +43,24 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 		return at.Code == source.CodeUnknownTopicOrPartition || sizefence.IsIntact(at) || planrecord.Has(f.Mirror.Fenced, name)
 	})
 	return ctx.Err()
+}
+
+// CheckOldFenced makes that check for a follower, whose plan was made while the old cluster was the primary.
+func (svc *Service) CheckOldFenced(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	reader, err := svc.connect(rec, new(*rec.Return))
+	if err != nil {
+		return err
+	}
+	defer reader.close()
+	g := &gatherer{reader: reader, request: r}
+	g.topics, g.facts.Kafka.ClusterID = following.Followable(g.image, rec), rec.Return.ClusterID
+	g.describeMirror()
+	if err := findUnfenced(ctx, g); err != nil || len(g.facts.Mirror.Unfenced) == 0 {
+		return err
+	}
+	return fmt.Errorf("mirror %s: the old cluster still accepts writes to %s, which nothing would copy: %w; "+
+		"run `tidemark mirror fence %[1]s`, or stop its producers yourself and pass --no-fence",
+		rec.Name, phrase.Names(g.facts.Mirror.Unfenced), status.ErrState)
 }
 
 func hasFencedItself(rec *meta.MirrorRecord) bool {

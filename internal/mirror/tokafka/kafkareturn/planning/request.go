@@ -29,10 +29,11 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 			return name != planrecord.AllTopics && (t == nil || modes != nil && !slices.Contains(modes, t.Mode) && t.Mode != meta.ModeCreate)
 		})
 	}
+	needsGuestFlag := !ret.Committed() && !ret.IsFollower // a follower's guest is another process
 	switch {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
-	case r.Guest != ret.Guest && (r.Guest || !ret.Committed()): // once Kafka is the primary, the return ends without a guest
+	case r.Guest != ret.Guest && (r.Guest || needsGuestFlag):
 		return fmt.Errorf("mirror %s: plan %s was started %s: %w; do the same to resume that return, or end it with --abort",
 			rec.Name, ret.Plan, wayOption(ret.Guest), status.ErrState)
 	case differs(r.Topics) || differs(r.AllowExpiry) || differs(r.Append, meta.ModeAppend),
@@ -127,6 +128,12 @@ func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) 
 	if len(r.To) > 0 && len(r.SourceConfig) == 0 { // the mirror's credentials would go to a new address
 		r.SourceConfig = rec.ClientConfig
 	}
+	if r.Follow && (!r.Guest || len(r.To) == 0 || len(r.Topics) > 0 || r.MoveClients || r.NoCarry) {
+		return fmt.Errorf("%w: a follower needs a guest and Kafka's address, and copies all topics and changes", mirrorconfig.ErrSpec)
+	}
+	if r.Follow && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		return fmt.Errorf("a follower needs the highest feature level: %w; run `tidemark cluster upgrade`", status.ErrState)
+	}
 	return cmp.Or(
 		host.NotReturning(rec), checkNumbers(r), checkOpposites(r), CheckAccepted(r.Accept),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig),
@@ -139,7 +146,7 @@ func (svc *Service) checkRestore(rec *meta.MirrorRecord, q status.SourceRestoreR
 	if follows != nil {
 		follows = fmt.Errorf("%w: %w; restore a copy here, without --to-source", follows, status.ErrState)
 	}
-	return cmp.Or(follows, host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), CheckAccepted(q.Accept))
+	return cmp.Or(follows, host.NotReturning(rec.WithFollower()), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), CheckAccepted(q.Accept))
 }
 
 // renumbersAll reports whether a return renumbers every topic that a request names.
@@ -153,9 +160,10 @@ func renumbersAll(ret *meta.Return, names []string) bool {
 }
 
 // movesClients decides whether a request takes running clients along. A hook implies that for a
-// new return of all topics.
+// new return of all topics, and for a follower's cutover.
 func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
-	return r.MoveClients || svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active()
+	isDecidedNow := !rec.Return.Active() || rec.Return.IsFollower
+	return r.MoveClients || svc.hook.Enabled() && len(r.Topics) == 0 && isDecidedNow && !r.Follow
 }
 
 // Names reports whether a request names a topic in one of its options.

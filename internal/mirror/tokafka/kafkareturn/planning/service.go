@@ -163,6 +163,9 @@ func (svc *Service) PreviewResume(
 	if err != nil || !ret.MoveClients || !ret.Phase.IsBeforeCutover() {
 		return shown, err
 	}
+	if ret.IsFollower { // its first plan has not tried the hook
+		ret.CopyOnly = r.CopyOnly
+	}
 	if len(r.AdminConfig) > 0 {
 		ret.ClientConfig = r.AdminConfig
 	}

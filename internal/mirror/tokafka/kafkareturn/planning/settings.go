@@ -153,7 +153,7 @@ func (tg *targets) finalConfigs(
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
 	})
 	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
-		if t.Promotions == 0 || !policy.IsStandbyLimit(key, local.Record) {
+		if t.Promotions == 0 && !tg.facts.Early || !policy.IsStandbyLimit(key, local.Record) {
 			continue
 		}
 		stays = append(stays, key)

@@ -12,7 +12,7 @@ import (
 
 // Measure samples the backlog of an operation that is copying, until ctx ends. Large operations are sampled less often.
 func (svc *Service) Measure(ctx context.Context, e *meta.Mirror) {
-	ret := e.Record.Writing()
+	ret := e.Record.WithFollower().Writing()
 	if !isCopying(ret) {
 		return
 	}

@@ -65,6 +65,7 @@ type Operation struct {
 	id       string
 	sequence int  // of the last task
 	paused   bool // before an abort
+	isApart  bool // it is stored as the mirror's follower
 	// intercept, if set, gets the changes instead of the store.
 	intercept func(Change)
 	isInStep  bool // within WithKafka
@@ -98,7 +99,7 @@ func (d *Operation) IsRunning() bool { return d.Ret.Halted == "" && d.Ret.Phase 
 func (d *Operation) Quiesce(ctx context.Context) (restored bool, err error) {
 	// Workers reject revisions below one that another controller has sent in between.
 	e, exists := d.Env.Node.Image().Mirror(d.Mirror.Name)
-	if exists && d.IsCurrent(e.Record.Writing()) {
+	if exists && d.IsCurrent(e.Record.WithFollower().Writing()) {
 		d.revision = e.ModRevision
 	}
 	_, err = d.Run(ctx, tasks.Quiesce, nil)
@@ -153,6 +154,11 @@ func (d *Operation) UpdateMirror(ctx context.Context, change func(*meta.MirrorRe
 	}
 	var next *meta.Return
 	err := d.Env.Update(d.Env.Ctx, d.Mirror.Name, func(rec *meta.MirrorRecord) error { // its own success cancels ctx
+		if d.isApart { // the change finds it where a return is
+			stored := rec.Return
+			rec.Return = rec.Follower
+			defer func() { rec.Return, rec.Follower = stored, rec.Return }()
+		}
 		if !reflect.DeepEqual(*d.kind.slot(rec), d.Ret) {
 			return errors.New("the return has changed")
 		}

@@ -94,7 +94,7 @@ func (p *Progress) Wait(reason error, caughtUp bool) bool {
 func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) status.ReturnStatus {
 	st := status.ReturnStatus{
 		Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase,
-		Halted: ret.Halted, HaltCode: ret.HaltCode, CopyOnly: ret.CopyOnly,
+		Halted: ret.Halted, HaltCode: ret.HaltCode, CopyOnly: ret.CopyOnly, Follower: ret.IsFollower,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(note.Messages(advice), ret.Notes), Findings: slices.Concat(advice, findings.Recorded(ret)),
 	}

@@ -27,14 +27,16 @@ func New(env *host.Env, peers *peer.Router) *Service {
 
 // Open returns the return or the restore that is in progress in a version of a mirror's record.
 func (svc *Service) Open(e *meta.Mirror) *Operation {
-	ret := e.Record.Writing()
+	rec := e.Record.WithFollower()
+	ret := rec.Writing()
 	d := &Operation{
 		Env: svc.env, Leaders: tasks.NewDispatcher(svc.env, svc.peers), kind: returnKind, id: svc.env.IDs.Fresh(),
-		Mirror: e.Record, revision: e.ModRevision, Ret: ret, Progress: svc.progressOf(e.ID, ret),
+		Mirror: rec, revision: e.ModRevision, Ret: ret, Progress: svc.progressOf(e.ID, ret),
 	}
 	if ret.ToSource != nil {
 		d.kind = restoreKind
 	}
+	d.isApart = ret == rec.Follower
 	for _, t := range ret.Topics {
 		d.Parts = append(d.Parts, tasks.PartsOf(t)...)
 	}

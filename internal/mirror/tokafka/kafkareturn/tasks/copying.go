@@ -12,7 +12,7 @@ import (
 // copying returns the plans under which a return in progress writes the partition, or nil twice.
 func (v *Visit) copying() (*meta.ReturnTopic, *meta.ReturnPartition) {
 	for e := range v.Env.Node.Image().Mirrors() {
-		ret := e.Record.Return
+		ret := e.Record.WithFollower().Return
 		if t := ret.Topic(v.Topic); ret.Active() && t != nil && t.ID == v.ID && int(v.Partition) < len(t.Partitions) {
 			return t, &t.Partitions[v.Partition]
 		}

@@ -257,9 +257,11 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		}
 		return nil
 	}, mirror)
-	if e == nil || e.Record.Writing() == nil {
+	if e == nil || e.Record.WithFollower().Writing() == nil {
 		return errors.New("the return is not in this broker's metadata")
 	}
+	e = new(*e)
+	e.Record = e.Record.WithFollower()
 	ret := e.Record.Writing()
 	switch j.Kind {
 	case Quiesce:
