@@ -101,11 +101,26 @@ func Of(clusterID string, kvs []meta.KV, revision meta.Revision) (*Backup, error
 	b := &Backup{Header: Header{Format: format, V: version, ClusterID: clusterID, Revision: revision, Levels: levels}}
 	for _, kv := range kvs {
 		if !passing(image.Keys(), kv) {
-			b.KVs = append(b.KVs, kv)
+			b.KVs = append(b.KVs, withoutSaltedPassword(image.Keys(), kv))
 		}
 	}
 	b.Keys = len(b.KVs)
 	return b, nil
+}
+
+// withoutSaltedPassword removes from a credential what is enough to authenticate with. A backup outlives the return that
+// needs it.
+func withoutSaltedPassword(keys meta.Keys, kv meta.KV) meta.KV {
+	key, err := keys.Parse(kv.Key)
+	if err != nil || key.Kind != meta.KeyScram {
+		return kv
+	}
+	rec, err := meta.DecodeScram(kv.Key, kv.Value)
+	if err == nil && len(rec.SaltedPassword) > 0 {
+		rec.SaltedPassword = nil
+		kv.Value = rec.Encode()
+	}
+	return kv
 }
 
 // passing reports whether a key ends with a lease, and says nothing to anybody later.

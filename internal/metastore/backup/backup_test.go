@@ -225,3 +225,19 @@ func load(t *testing.T, s metastore.Store) *meta.Image {
 	}
 	return image
 }
+
+func TestABackupHasNoSaltedPassword(t *testing.T) {
+	s, key := filled(t), bytes.Repeat([]byte{1}, 32)
+	rec := meta.ScramRecord{
+		User: "app", Mechanism: meta.ScramSHA256, Salt: key, StoredKey: key, ServerKey: key, Iterations: 4096, SaltedPassword: key,
+	}
+	put := meta.Put(meta.KeysOf("c1").Scram(rec.ID()), rec.Encode())
+	if _, err := metastore.Commit(t.Context(), s, meta.Plan{Why: "add a user", Then: []meta.Op{put}}); err != nil {
+		t.Fatal(err)
+	}
+	b, _ := take(t, s)
+	image, _ := meta.Load("c1", b.KVs, b.Revision)
+	if e, exists := image.Scram(rec.ID()); !exists || !e.Record.Equal(&rec) || e.Record.SaltedPassword != nil {
+		t.Error("the backup lacks the credential, or has its salted password")
+	}
+}
