@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/mirror/follow/metasync"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/mirror/report/situation"
@@ -92,4 +93,9 @@ func statOf(st *status.Status, now types.Millis) telemetry.ReadinessStat {
 		stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
 	}
 	return stat
+}
+
+// TryPasswords is metasync.TryPasswords.
+func (m *Mirrors) TryPasswords(ctx context.Context, passwords map[string]string) map[string]bool {
+	return metasync.TryPasswords(ctx, m.env, passwords)
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -232,5 +233,24 @@ func TestCheckFailsIfPasswordsCannotBeCompared(t *testing.T) {
 	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("between")})
 	for _, node := range c.Nodes {
 		awaitNote(t, node, verdict.Fail, "cannot tell whether the source has changed the password of alice, bob")
+	}
+}
+
+func TestAStandbyImportsNoPasswordThatTheSourceHasReplaced(t *testing.T) {
+	t.Parallel()
+	src, standby := lockedSide(t), lockedSide(t)
+	setPassword(t, src, "app", "new")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("between")})
+	run, jaas := terminal(t, standby), filepath.Join(t.TempDir(), "jaas.conf")
+	importPassword := func(password string, code int) string {
+		text := `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_app="` + password + `"; };`
+		must.NoError(t, os.WriteFile(jaas, []byte(text), 0o600))
+		return run(code, "", "user", "import", jaas)
+	}
+	if out := importPassword("old", 1); !strings.Contains(out, "leave them out: app") || credentialsOf(standby, "app") > 0 {
+		t.Errorf("the replaced password gives %d credentials: %s", credentialsOf(standby, "app"), out)
+	}
+	if out := importPassword("new", 0); strings.Contains(out, "cannot compare") || credentialsOf(standby, "app") != 2 {
+		t.Errorf("the present password gives %d credentials: %s", credentialsOf(standby, "app"), out)
 	}
 }

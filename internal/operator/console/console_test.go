@@ -443,3 +443,5 @@ func (f *fakeMirrors) AcceptRemovals(_ context.Context, _ string, req status.Rem
 func (f *fakeMirrors) Refetch(context.Context, string, refetch.Request) ([]refetch.Result, error) {
 	return nil, status.ErrState
 }
+
+func (*fakeMirrors) TryPasswords(context.Context, map[string]string) map[string]bool { return nil }

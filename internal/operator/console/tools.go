@@ -20,6 +20,8 @@ type MirrorTools interface {
 	Alter(ctx context.Context, name string, a mirror.Alteration) (mirror.Altered, error)
 	// Check reports whether applications would work here if the source died now.
 	Check(ctx context.Context, name string) (verdict.Check, error)
+	// TryPasswords reports whether the sources accept the users' passwords, as far as they can be tried.
+	TryPasswords(ctx context.Context, passwords map[string]string) map[string]bool
 	// Refetch restores records that the source has below this node's log starts.
 	Refetch(ctx context.Context, name string, req refetch.Request) ([]refetch.Result, error)
 	// DropKept deletes the copies of topics that the source has deleted.

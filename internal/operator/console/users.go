@@ -3,10 +3,12 @@ package console
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/revocation"
 )
 
@@ -19,6 +21,8 @@ type UserCredential struct {
 	StoredKey  []byte `json:"storedKey"`
 	ServerKey  []byte `json:"serverKey"`
 	Iterations int32  `json:"iterations"`
+	// Password is optional, and is not stored. A standby rejects the import if its source knows the user by another one.
+	Password string `json:"password,omitempty"`
 }
 
 // UserImport is the body of POST /api/v1/users/import.
@@ -37,6 +41,8 @@ type ImportedUser struct {
 	Mechanism string `json:"mechanism"`
 	// Result is added, replaced, unchanged, or kept if another credential exists and stays.
 	Result string `json:"result"`
+	// Confirmed is set if the source has accepted the password.
+	Confirmed bool `json:"confirmed,omitempty"`
 }
 
 // ImportedUsers is the response to a UserImport.
@@ -57,6 +63,10 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 	}
 	image, seen := s.node.Image(), map[meta.ScramID]bool{}
 	out := ImportedUsers{Users: []ImportedUser{}}
+	isValid, err := s.tryPasswords(r.Context(), req.Credentials)
+	if err != nil {
+		return err
+	}
 	var writes []meta.ScramRecord
 	for _, c := range req.Credentials {
 		rec := meta.ScramRecord{User: c.User, Mechanism: c.Mechanism, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations}
@@ -79,7 +89,7 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 		case req.Replace:
 			result, writes = "replaced", append(writes, rec)
 		}
-		out.Users = append(out.Users, ImportedUser{c.User, c.Mechanism, result})
+		out.Users = append(out.Users, ImportedUser{c.User, c.Mechanism, result, isValid[c.User]})
 	}
 	if req.DryRun {
 		return answer(w, out)
@@ -93,6 +103,26 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return answer(w, out)
+}
+
+// tryPasswords returns the users whose passwords the source accepts, and fails if it rejects any.
+func (s *Server) tryPasswords(ctx context.Context, credentials []UserCredential) (map[string]bool, error) {
+	passwords := map[string]string{}
+	for _, c := range credentials {
+		if c.Password != "" {
+			passwords[c.User] = c.Password
+		}
+	}
+	if len(passwords) == 0 {
+		return nil, nil
+	}
+	isValid := s.node.Mirrors().TryPasswords(ctx, passwords)
+	replaced := slices.DeleteFunc(slices.Sorted(maps.Keys(isValid)), func(user string) bool { return isValid[user] })
+	if len(replaced) > 0 {
+		return nil, fmt.Errorf("%w: the source rejects the passwords of these users, so correct them or leave them out: %s",
+			errInput, phrase.Names(replaced))
+	}
+	return isValid, nil
 }
 
 // ImportUsers stores credentials, in several requests if there are many.

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/errcode"
 )
 
 // SaltBroker is a broker at which the salts of SCRAM credentials can be read.
@@ -19,6 +21,8 @@ type SaltBroker struct {
 	// section 5). Kafka counts that as neither a success nor a failure, provided that it has the credential.
 	// Otherwise the error is ErrAuth.
 	Salt func(ctx context.Context, user, mechanism string) ([]byte, error)
+	// Accepts authenticates with a password. A rejection counts as a failed authentication at the broker.
+	Accepts func(ctx context.Context, user, mechanism, password string) (bool, error)
 }
 
 // saltRoute leads to a listener that offers a SCRAM mechanism.
@@ -56,7 +60,48 @@ func (c *Client) SaltBroker(ctx context.Context, wanted []string) (broker SaltBr
 	broker.Salt = func(ctx context.Context, user, mechanism string) ([]byte, error) {
 		return readSalt(ctx, routes[mechanism], user, mechanism)
 	}
+	broker.Accepts = func(ctx context.Context, user, mechanism, password string) (bool, error) {
+		return tryPassword(ctx, routes[mechanism], &SASLConfig{Mechanism: mechanism, Username: user, Password: password})
+	}
 	return broker, nil
+}
+
+// open returns a new connection that has yet to authenticate.
+func (r saltRoute) open(ctx context.Context) (*conn, error) {
+	cn, err := dial(ctx, r.cfg, r.address, purposeUsers)
+	if err != nil {
+		return nil, err
+	}
+	cn.versions = r.versions
+	if r.isOther { // only an authenticated client could ask for the cluster id
+		err = cn.negotiate(ctx, cleanVersion(""))
+	}
+	if err == nil && !maps.Equal(cn.versions, r.versions) {
+		err = errOtherBroker
+	}
+	if err != nil {
+		cn.close()
+		return nil, err
+	}
+	return cn, nil
+}
+
+func tryPassword(ctx context.Context, route saltRoute, login *SASLConfig) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, route.cfg.ConnectTimeout)
+	defer cancel()
+	login.Client = login.passwordMechanism()
+	cfg := *route.cfg
+	cfg.SASL, route.cfg = login, &cfg
+	cn, err := route.open(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer cn.close()
+	err = cn.logIn(ctx)
+	if CodeOf(err) == errcode.SaslAuthenticationFailed {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 var saslName = strings.NewReplacer("=", "=3D", ",", "=2C")
@@ -65,20 +110,11 @@ var saslName = strings.NewReplacer("=", "=3D", ",", "=2C")
 func readSalt(ctx context.Context, other saltRoute, user, mechanism string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, other.cfg.ConnectTimeout)
 	defer cancel()
-	cn, err := dial(ctx, other.cfg, other.address, purposeUsers)
+	cn, err := other.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer cn.close()
-	cn.versions = other.versions
-	if other.isOther { // only an authenticated client could ask for the cluster id
-		if err := cn.negotiate(ctx, cleanVersion("")); err != nil {
-			return nil, err
-		}
-		if !maps.Equal(cn.versions, other.versions) {
-			return nil, errOtherBroker
-		}
-	}
 	rejected := func(code int16) error {
 		return &Error{Kind: ErrAuth, Broker: cn.address, Op: mechanism, Sentence: "the broker sent no salt", Code: Code(code)}
 	}

@@ -89,14 +89,19 @@ func (s *SASLConfig) usePassword(login jaas.Entry) error {
 		return properties.Errorf(jaasKey, `has no password="…" (sasl.password in a librdkafka file)`)
 	case login.IsTrue("tokenauth"):
 		return properties.Errorf(jaasKey, "delegation tokens (tokenauth) are not supported; give the mirror a SCRAM user")
-	case s.Mechanism == "PLAIN":
-		s.Client = plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism()
-	case s.Mechanism == "SCRAM-SHA-256":
-		s.Client = scram.Auth{User: s.Username, Pass: s.Password}.AsSha256Mechanism()
-	default:
-		s.Client = scram.Auth{User: s.Username, Pass: s.Password}.AsSha512Mechanism()
 	}
+	s.Client = s.passwordMechanism()
 	return nil
+}
+
+func (s *SASLConfig) passwordMechanism() sasl.Mechanism {
+	switch s.Mechanism {
+	case "PLAIN":
+		return plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism()
+	case "SCRAM-SHA-256":
+		return scram.Auth{User: s.Username, Pass: s.Password}.AsSha256Mechanism()
+	}
+	return scram.Auth{User: s.Username, Pass: s.Password}.AsSha512Mechanism()
 }
 
 // CheckAllowed rejects properties that would make a node use credentials of its own machine

@@ -30,7 +30,8 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	for _, id := range found.IDs() {
 		k := found.Credentials[id]
 		req.Credentials = append(req.Credentials, console.UserCredential{User: id.User, Mechanism: id.Mechanism,
-			Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int32(k.Iterations)})
+			Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int32(k.Iterations),
+			Password: found.Passwords[id.User]})
 	}
 	client, err := c.Client()
 	if err != nil {
@@ -53,9 +54,10 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if kept > 0 {
 		fmt.Fprintf(s.Err, "warning: existing credentials kept: %d; their passwords may differ from the imported ones, and --replace overwrites them\n", kept)
 	}
-	if found.FromPasswords && isStandby(ctx, client) {
-		fmt.Fprintln(s.Err, "note: a standby cannot compare a password with its source's, "+
-			"so one that the source has already replaced works here")
+	isUnconfirmed := func(u console.ImportedUser) bool { return !u.Confirmed }
+	if found.FromPasswords && slices.ContainsFunc(done.Users, isUnconfirmed) && isStandby(ctx, client) {
+		fmt.Fprintln(s.Err, "note: the standby cannot compare some passwords with the source's, which is down or does not know "+
+			"those users by SCRAM, so one that the source has already replaced works here")
 	}
 	if c.DryRun {
 		fmt.Fprintln(s.Err, "dry run: nothing was changed")

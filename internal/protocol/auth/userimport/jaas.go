@@ -65,6 +65,7 @@ func (r *Result) addPasswords(e jaas.Entry) (err error) {
 		passwords[user] = e.Options["password"]
 	}
 	for user, password := range passwords {
+		r.Passwords[user] = password
 		for _, mechanism := range []string{auth.ScramSHA256, auth.ScramSHA512} {
 			id := ID{user, mechanism}
 			if earlier, ok := r.Credentials[id]; ok && !earlier.IsPassword(mechanism, password) {

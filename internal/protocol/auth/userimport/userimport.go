@@ -23,6 +23,8 @@ type Result struct {
 	Credentials map[ID]auth.Credential
 	// FromPasswords is set if the input has passwords, so that the credentials have salts of their own.
 	FromPasswords bool
+	// Passwords has those by user.
+	Passwords map[string]string
 	// Warnings describe parts of the input that were skipped.
 	Warnings []string
 }
@@ -36,7 +38,7 @@ func (r *Result) IDs() []ID {
 
 // Read recognizes and reads an input. One without credentials is an error.
 func Read(path string) (*Result, error) {
-	r := &Result{Credentials: map[ID]auth.Credential{}}
+	r := &Result{Credentials: map[ID]auth.Credential{}, Passwords: map[string]string{}}
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
