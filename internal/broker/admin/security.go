@@ -58,11 +58,12 @@ func (s Security) ChangeACLs(ctx context.Context, add, remove []acl.Binding) err
 // ChangeCredentials implements api.Security.
 func (s Security) ChangeCredentials(ctx context.Context, set []meta.ScramRecord, remove []meta.ScramID) error {
 	change := control.CredentialChange{Set: set, Delete: remove}
-	onlyAdds := len(remove) == 0 && !slices.ContainsFunc(set, func(r meta.ScramRecord) bool { // no mirror can copy Kafka's
+	// No mirror can copy Kafka's users, so a standby imports them. Only a client's request has a salted password.
+	onlyImports := len(remove) == 0 && !slices.ContainsFunc(set, func(r meta.ScramRecord) bool {
 		_, exists := s.session.Image().Scram(r.ID())
-		return exists
+		return exists || len(r.SaltedPassword) > 0
 	})
-	return s.gate.commit(ctx, s.session, Subject{IsOfStandby: onlyAdds}, func(i *meta.Image) ([]meta.Plan, error) {
+	return s.gate.commit(ctx, s.session, Subject{IsOfStandby: onlyImports}, func(i *meta.Image) ([]meta.Plan, error) {
 		return control.ChangeCredentialsOnRequest(i, change, s.session.Me())
 	})
 }

@@ -501,10 +501,15 @@ func TestChangesWaitDuringThePause(t *testing.T) {
 				}
 				p.awaitEnd(meta.ReturnDone, "")
 				p.here.wantNoTopicOnDemand("automatic")
-				if err := adminChanges["add an ACL"](t.Context(), p.here); !errors.Is(err, kerr.NotController) {
-					t.Errorf("an ACL is accepted before the clients have moved: %v", err)
+				for _, name := range []string{"add an ACL", "set a password"} {
+					if err := adminChanges[name](t.Context(), p.here); !errors.Is(err, kerr.NotController) {
+						t.Errorf("a client can %s before the clients have moved: %v", name, err)
+					}
 				}
-				p.here.addUser("bob", kadm.ScramSha256) // no mirror can copy it
+				key := make([]byte, 32)
+				check(t, p.here.SetCredentials(t.Context(), []meta.ScramRecord{ // no mirror can copy it, so it is imported
+					{User: "bob", Mechanism: meta.ScramSHA256, Salt: key, StoredKey: key, ServerKey: key, Iterations: 4096},
+				}))
 				p.awaitMirrored("orders")
 				_, err := p.here.Mirrors().Failover(t.Context(), mirror, []string{"orders"})
 				check(t, err)
