@@ -85,6 +85,8 @@ type Copy struct {
 	inStep  bool         // Written describes Kafka's log
 	padding bool         // Written has not reached the first record
 	cleaned types.Offset // no filler record is left below it
+	// unmatched is the first of the newest transactional records at Kafka whose offsets are empty here, or nil.
+	unmatched *fingerprint
 }
 
 // Position returns the offsets up to which Kafka's log has been written and verified.
@@ -113,6 +115,7 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 	}
 	if c.Verified.Open == nil || kafka.End < c.Verified.Next {
 		c.Verified, c.Records, c.Added = writeback.NewLogState(first), 0, 0
+		c.unmatched = nil
 	}
 	if c.Plan.Trim > c.Plan.Begin && kafka.Start < c.Plan.Trim {
 		c.padding = true
@@ -122,6 +125,9 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 	}
 	c.padding = false
 	if err := c.Verify(k, kafka, local); err != nil {
+		return err
+	}
+	if err := c.checkUnmatched(local); err != nil {
 		return err
 	}
 	c.Written, c.inStep = c.Verified.Clone(), true
@@ -186,8 +192,37 @@ func (c *Copy) matches(theirs, ours *scanner, own writeback.Entry) bool {
 	}
 	if own.Kind == writeback.Data {
 		c.Records++
+		c.unmatched = nil
+	} else if entry.Kind == writeback.Data && entry.Transactional && c.unmatched == nil {
+		c.unmatched = new(fingerprintOf(theirs.record()))
 	}
 	return true
+}
+
+// fingerprint is a record without its offset and headers.
+type fingerprint struct {
+	timestamp  types.Millis
+	key, value string
+}
+
+func fingerprintOf(r *batch.Record) fingerprint {
+	return fingerprint{r.Timestamp, string(r.Key), string(r.Value)}
+}
+
+// checkUnmatched fails if the next record to write is at Kafka already. It has then taken the offset of a rejected marker,
+// and only passes for a removed record because that marker has been removed here since.
+func (c *Copy) checkUnmatched(local Log) error {
+	if c.unmatched == nil || len(c.Verified.Open) == 0 {
+		return nil
+	}
+	s := scan(local, c.Verified.Next-c.Plan.Map.Shift())
+	for s.next() && s.header.IsControl() {
+		s.consume()
+	}
+	if s.next() && fingerprintOf(s.record()) == *c.unmatched {
+		return &Stop{Mismatch, fmt.Sprintf("Kafka has the record of offset %d here at a lower offset", s.offset())}
+	}
+	return s.err
 }
 
 // markerFor returns the marker that ends a producer's open transaction.

@@ -246,6 +246,22 @@ func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
 	}
 }
 
+func TestAMisplacedBatchIsFoundAfterItsMarkerWasRemovedHere(t *testing.T) {
+	k := newFake(t, nil)
+	if err := copyTo(newCopy(meta.ReturnPartition{}), k, new(memoryLog).data(1, "a").data(1, "b"), 2); err != nil {
+		t.Fatal(err)
+	}
+	var stop *Stop
+	misplaced := new(memoryLog).data(1, "a", "").data(1, "b").marker(1, batch.Commit)
+	if err := copyTo(newCopy(meta.ReturnPartition{}), k, misplaced, misplaced.end); !errors.As(err, &stop) || k.log().End != 2 {
+		t.Fatalf("the copy continues to %q: %v", k.visible(0), err)
+	}
+	compacted := new(memoryLog).data(1, "a", "").data(1, "c").marker(1, batch.Commit)
+	if err := copyTo(newCopy(meta.ReturnPartition{}), k, compacted, compacted.end); err != nil {
+		t.Errorf("a record that was compacted away stops the copy: %v", err)
+	}
+}
+
 func TestNoBatchLandsInAGapWhoseFillersWereRejected(t *testing.T) {
 	begun := func() *memoryLog { return new(memoryLog).data(1, "a", "", "") }
 	for name, local := range map[string]*memoryLog{
