@@ -56,3 +56,25 @@ func TestAnAbortPutsNoOffsetBackForATopicThatKafkaHasDeleted(t *testing.T) {
 		})
 	}
 }
+
+func TestTheNextReturnGivesBackTheOffsetsThatAForcedAbortHasLost(t *testing.T) {
+	t.Parallel()
+	for name, next := range map[string]status.ReturnRequest{"continued": {}, "rebuilt again": {Rebuild: []string{"orders"}}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithOrders(nil)
+				p.kafka.commit("only-at-kafka", "orders", 1)
+				wait := p.loseKafkaIn(meta.ReturnCopying)
+				p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+				wait()
+				check(t, p.abortReturn(true))
+				await(t, "the abort ends", func() bool { return p.operation().Phase == meta.ReturnAborted })
+				p.endFaults()
+				p.kafka.wantOffset("only-at-kafka", "orders", -1)
+				p.startReturn(next)
+				p.awaitEnd(meta.ReturnDone, "")
+				p.kafka.wantOffset("only-at-kafka", "orders", 1)
+			})
+		})
+	}
+}

@@ -1,7 +1,6 @@
 package returnplan
 
 import (
-	"fmt"
 	"slices"
 
 	"tidemark/internal/core/acl"
@@ -87,8 +86,9 @@ func (all *positions) drops(o meta.RestoredOffset) bool {
 // with rebuilt topics. It returns those of the latter that the return can give back.
 func (all *positions) plan() (kept []meta.RestoredOffset) {
 	p := all.p
-	all.warnOfLost()
-	var rebuilt, overwritten, corrected []meta.RestoredOffset
+	kept, corrected := all.recoverLost()
+	overwritten := slices.Clone(corrected)
+	var rebuilt []meta.RestoredOffset
 	for _, o := range all.state.Offsets {
 		if t := p.TopicDraft(o.Topic); t.Plan.Recreates() && t.At != nil {
 			rebuilt = append(rebuilt, o)
@@ -99,7 +99,9 @@ func (all *positions) plan() (kept []meta.RestoredOffset) {
 			corrected = append(corrected, o)
 		}
 	}
-	kept = all.keepInRebuilt(rebuilt)
+	kept = append(kept, all.keepInRebuilt(rebuilt)...)
+	slices.SortFunc(kept, planrecord.CompareOffsets)
+	slices.SortFunc(corrected, planrecord.CompareOffsets)
 	affected := slices.Compact(planrecord.Sorted(slices.Concat(planrecord.GroupsOf(kept), planrecord.GroupsOf(corrected))))
 	p.waitForMembers(slices.DeleteFunc(affected, func(name string) bool { return !all.staysActive(name) }))
 	p.Draft.Return.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
@@ -181,19 +183,38 @@ func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 	return mayChange && !all.p.moves(o.Group)
 }
 
-// warnOfLost names the offsets that an aborted rebuild has not given back. The new plan replaces their record.
-func (all *positions) warnOfLost() {
+// recoverLost plans the offsets that an aborted rebuild has not given back, with their local positions. It returns those in
+// topics that are rebuilt again, and those that it has placed in the others.
+func (all *positions) recoverLost() (kept, placed []meta.RestoredOffset) {
 	p, last := all.p, all.p.Facts.Mirror.Last
 	if !p.Facts.followsAbort() {
-		return
+		return nil, nil
 	}
 	for _, o := range last.OldOffsets {
+		was, t := last.Topic(o.Topic), p.TopicDraft(o.Topic)
 		_, isAtKafka := slices.BinarySearchFunc(all.state.Offsets, o, planrecord.CompareOffsets)
-		wasDeleted := p.TopicDraft(o.Topic) != nil && last.Topic(o.Topic).Mode == meta.ModeRebuild
-		if wasDeleted && !isAtKafka && !p.moves(o.Group) {
-			p.Draft.Notes.AddFor(Warning("offsets-lost", "These groups have no offsets at Kafka after an aborted rebuild. "+
-				"Set them before you start the groups. Their positions in the logs here were"),
-				fmt.Sprintf("%s at %s (%d)", o.Group, planrecord.PartitionOf(o), o.Offset))
+		switch {
+		case was == nil, was.Mode != meta.ModeRebuild && !planrecord.IsLost(was, o), isAtKafka, p.moves(o.Group):
+		case t == nil:
+			all.blockUnselected(o)
+		case was.ID != t.ID || was.Promotions != t.Promotions || int(o.Partition) >= len(t.Surveys) || all.drops(o):
+		case t.Plan.Recreates() && t.At != nil:
+			kept = append(kept, planrecord.MovedTo(o, max(o.Offset, t.Surveys[o.Partition].Start)))
+		default:
+			o = planrecord.MovedTo(o, max(o.Offset, t.Surveys[o.Partition].Start))
+			at := meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: types.NoOffset, Local: o.Offset}
+			t.Plan.Placed, placed = append(t.Plan.Placed, at), append(placed, o)
 		}
+	}
+	return kept, placed
+}
+
+// blockUnselected blocks a plan that would replace the only record of an offset, because it leaves out that topic.
+func (all *positions) blockUnselected(o meta.RestoredOffset) {
+	p, last := all.p, all.p.Facts.Mirror.Last
+	mayBeLost := (last.Force || !last.Prepared) && slices.Contains(p.Facts.Unselected, o.Topic)
+	if mayBeLost && !outcome.Accepted(p.Request.Accept).Has(outcome.GroupPosition, o.Topic) {
+		p.Draft.Notes.AddFor(Blocker(string(outcome.GroupPosition), "An aborted rebuild may have left groups without their offsets at "+
+			"Kafka, which only this return can give back. Add --accept %s, or also return", outcome.GroupPosition), o.Topic)
 	}
 }

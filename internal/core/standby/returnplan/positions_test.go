@@ -117,7 +117,7 @@ func TestThePreviewNamesTheOffsetsThatAbortsHaveAffected(t *testing.T) {
 		moving []string
 		want   string
 	}{
-		"lost":               {phase: meta.ReturnAborted, want: "g at t-0 (90)"},
+		"lost":               {phase: meta.ReturnAborted, want: "corrects"},
 		"corrected":          {phase: meta.ReturnAborted, offset: 90, want: "corrects"},
 		"given back":         {phase: meta.ReturnAborted, offset: 30},
 		"set by the cutover": {phase: meta.ReturnAborted, moving: []string{"g"}},
@@ -127,11 +127,27 @@ func TestThePreviewNamesTheOffsetsThatAbortsHaveAffected(t *testing.T) {
 		s.request.Renumber = []string{"t"}
 		s.Groups.Names = c.moving
 		s.Mirror.Last = &meta.Return{Phase: c.phase, OldOffsets: []meta.RestoredOffset{groupAt(90)},
-			Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeRebuild}}}
+			Topics: []meta.ReturnTopic{{Name: "t", ID: topicID, Promotions: s.Topics[0].Promotions, Mode: meta.ModeRebuild}}}
 		result := s.plan()
-		got := finding(result, "offsets-lost") + finding(result, "offsets-corrected")
+		got := finding(result, "offsets-corrected")
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestNoPlanForgetsTheOffsetsOfAnotherTopicsAbortedRebuild(t *testing.T) {
+	s := newSite(writeback.Survey{})
+	s.Unselected = []string{"other"}
+	s.Mirror.Last = &meta.Return{
+		Phase: meta.ReturnAborted, Force: true, Prepared: true, Topics: []meta.ReturnTopic{{Name: "other", Mode: meta.ModeRebuild}},
+		OldOffsets: []meta.RestoredOffset{{Group: "g", Topic: "other", Offset: 90}},
+	}
+	if got := finding(s.plan(), "group-position"); !strings.Contains(got, "or also return: other") {
+		t.Errorf("the plan says %q", got)
+	}
+	s.request.Accept = []string{"group-position"}
+	if got := finding(s.plan(), "group-position"); got != "" {
+		t.Errorf("the accepted plan says %q", got)
 	}
 }

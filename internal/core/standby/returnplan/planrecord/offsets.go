@@ -49,3 +49,10 @@ func MovedTo(o meta.RestoredOffset, to types.Offset) meta.RestoredOffset {
 	o.Offset = to
 	return o
 }
+
+// IsLost reports whether a topic's plan gives a group an offset back that an aborted rebuild has deleted.
+func IsLost(t *meta.ReturnTopic, o meta.RestoredOffset) bool {
+	return slices.ContainsFunc(t.Placed, func(p meta.PlacedOffset) bool {
+		return p.Group == o.Group && p.Partition == o.Partition && p.Kafka == types.NoOffset
+	})
+}

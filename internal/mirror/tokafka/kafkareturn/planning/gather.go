@@ -321,7 +321,9 @@ func (g *gatherer) describeMirror() {
 		m.HasFence, m.Fenced, m.Limited = true, planrecord.Sorted(fence.Denied), fence.LimitedNames()
 	}
 	if last := rec.Return; last != nil { // without its credentials
-		m.Last = &meta.Return{Phase: last.Phase, Prepared: last.Prepared, Topics: last.Topics, OldOffsets: last.OldOffsets}
+		m.Last = &meta.Return{
+			Phase: last.Phase, Prepared: last.Prepared, Force: last.Force, Topics: last.Topics, OldOffsets: last.OldOffsets,
+		}
 	}
 	for e := range g.image.Mirrors() {
 		other := e.Record.WithFollower().Return

@@ -45,6 +45,9 @@ func (d *Steps) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.
 		i, _ := slices.BinarySearchFunc(d.Ret.OldOffsets, o, planrecord.CompareOffsets)
 		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
 		old := d.Ret.OldOffsets[i].Offset
+		if planrecord.IsLost(d.Ret.Topic(o.Topic), o) {
+			return has
+		}
 		if o.Offset < old && old < now.Offset {
 			notes.AddFor(note.Plain("These groups may have SKIPPED records at Kafka, "+
 				"if they consumed there before the return could lower their offsets. Check them"), o.Group)
