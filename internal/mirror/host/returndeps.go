@@ -43,4 +43,5 @@ type Clients interface {
 	Uses(selected func(topic string) bool) []clientinfo.Use
 	Reconnect(mirror string)
 	Unprepared(mirror string) (pending, failed []clients.Client)
+	CountConsumers(mirror string) (members, fetchers map[string]int)
 }

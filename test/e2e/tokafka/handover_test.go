@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
@@ -141,4 +142,34 @@ func TestAReleasedMembersTransactionalCommitDoesNotFollowItToKafka(t *testing.T)
 		p.awaitEnd(meta.ReturnDone, "")
 		commit("after the cutover")
 	})
+}
+
+// Kafka has one replica, so no election can raise its epochs, and a consumer that keeps its position would reset it there.
+func TestAHandoverWaitsForAPausedJavaMemberUnlessItsGroupMoves(t *testing.T) {
+	t.Parallel()
+	for name, moves := range map[string]bool{"it moves": true, "it never commits": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithOrders(nil)
+				if moves {
+					p.here.commit("app", "orders", 1)
+				}
+				java := *p.here
+				java.client = p.here.connect(kgo.ClientID("paused"), kgo.SoftwareNameAndVersion("apache-kafka-java", "4.1.0"),
+					kgo.ConnIdleTimeout(10*time.Minute))
+				fetch := &kmsg.FetchRequest{ReplicaID: -1, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{
+					Topic: "orders", TopicID: p.orderID(), Partitions: []kmsg.FetchRequestTopicPartition{{}},
+				}}}
+				_, err := fetch.RequestWith(t.Context(), java.client.SeedBrokers()[0])
+				check(t, err)
+				keepUp(t.Context(), java.joinClassic("app"))
+				p.startReturn(status.ReturnRequest{MoveClients: true})
+				if moves {
+					p.awaitEnd(meta.ReturnDone, "")
+					return
+				}
+				wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltTimeout).Halted}, "fetch again or be stopped: paused")
+			})
+		})
+	}
 }

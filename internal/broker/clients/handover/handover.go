@@ -242,6 +242,25 @@ func (s *Service) Unprepared(mirror string) (pending, failed []clients.Client) {
 	return clientinfo.Merge(pending), clientinfo.Merge(failed)
 }
 
+// CountConsumers counts connections by Client.Key: those of the members that the handover will release, and those that fetch.
+func (s *Service) CountConsumers(mirror string) (members, fetchers map[string]int) {
+	h := s.ofMirror(mirror)
+	if h == nil || !h.watchesAny {
+		return nil, nil
+	}
+	members, fetchers = map[string]int{}, map[string]int{}
+	for _, c := range s.Clients.Connections() {
+		client := c.Client()
+		if _, isMember := h.readers.members.Load(c); isMember {
+			members[client.Key()]++
+		}
+		if client.FetchedAt > 0 {
+			fetchers[client.Key()]++
+		}
+	}
+	return members, fetchers
+}
+
 func (s *Service) ofMirror(name string) *handover {
 	if v := s.current(); v != nil {
 		return v.of(name)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
@@ -32,6 +33,7 @@ func isHeartbeatOrJoin(key wire.Key) bool {
 // the cutover has ended, so all are made to leave at the same time, which is the return's ReleasedAt.
 func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
 	msg, _ := req.Decode() // the handler reports a malformed request
+	f.noteMember(ctx, clients.Of(req), v, groupOfHeartbeat(msg))
 	switch in := msg.(type) {
 	case *kmsg.HeartbeatRequest:
 		if h := f.moving(ctx, v, in.Group); h != nil && h.untilRelease(f.Now()) <= clientinfo.LeaveNoticeMs {
@@ -104,13 +106,38 @@ func (v *view) heartbeatInterval(usual int32, now types.Millis) int32 {
 
 // moving returns the handover that has set the time at which a group's members leave, or nil.
 func (f *filter) moving(ctx context.Context, v *view, name string) *handover {
-	return v.find(func(h *handover) bool {
-		if h.mirror.Return.ReleasedAt == 0 {
-			return false
+	return v.find(func(h *handover) bool { return h.mirror.Return.ReleasedAt > 0 && f.moves(ctx, h, name) })
+}
+
+// moves reports whether a return gives Kafka a group's offsets.
+func (f *filter) moves(ctx context.Context, h *handover, name string) bool {
+	offsets, _ := f.Offsets(ctx, name) // there are none if another node coordinates it
+	return f.MirrorsGroup(h.mirror, name) && slices.ContainsFunc(offsets, func(o group.OffsetEntry) bool { return h.covers(o.Topic) })
+}
+
+// noteMember remembers the connection of a member that will be released, and so gets new positions at Kafka.
+func (f *filter) noteMember(ctx context.Context, c *clients.Connection, v *view, name string) {
+	for _, h := range v.all {
+		_, isKnown := h.readers.members.Load(c)
+		if !isKnown && name != "" && h.watchesAny && f.moves(ctx, h, name) {
+			h.readers.members.Store(c, true)
 		}
-		offsets, _ := f.Offsets(ctx, name) // there are none if another node coordinates it
-		return f.MirrorsGroup(h.mirror, name) && slices.ContainsFunc(offsets, func(o group.OffsetEntry) bool { return h.covers(o.Topic) })
-	})
+	}
+}
+
+// groupOfHeartbeat returns "" for any other request.
+func groupOfHeartbeat(msg kmsg.Request) string {
+	switch in := msg.(type) {
+	case *kmsg.HeartbeatRequest:
+		return in.Group
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		return in.Group
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		return in.Group
+	case *kmsg.ShareGroupHeartbeatRequest:
+		return in.GroupID
+	}
+	return ""
 }
 
 // releasing is moving once that time has come.

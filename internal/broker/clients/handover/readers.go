@@ -23,6 +23,8 @@ type readers struct {
 	markers map[types.TopicPartition]types.Offset
 	// withheld has those of the partitions that get none after all.
 	withheld map[types.TopicPartition]bool
+	// members are the connections that send the heartbeats of groups which move.
+	members sync.Map
 }
 
 // reader is one connection's use of one partition.

@@ -35,6 +35,9 @@ func (c Client) MayUse(selected func(topic string) bool) bool {
 	return len(c.Topics) == 0 || len(c.Topics) >= topicsMax || slices.ContainsFunc(c.Topics, selected)
 }
 
+// Key is equal for the connections of one client.
+func (c Client) Key() string { return c.ClientID + "@" + c.Host }
+
 // Compare orders clients by their names and hosts, and is 0 for entries of one client.
 func Compare(a, b Client) int {
 	return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Software, b.Software),

@@ -69,7 +69,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		return nil, err
 	}
 	connected := clientinfo.Merge(found.Clients)
-	awaited := awaitedConsumers(withoutSlowMembers(found.Unprepared, connected, d.Ret, now), connected, now)
+	awaited := awaitedConsumers(found, connected, d.Ret, now)
 	if planrecord.HasFranzGoWriter(connected, d.Ret, now) {
 		d.hasFranzGo = true // it is not listed while it reconnects
 	}
@@ -99,7 +99,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 			if len(groups.ActiveHere) > 0 {
 				r.ReleasedAt += leaveNotice(r.ReleasedAt - d.roundBegan)
 			}
-			recordRestarts(r, connected, found.Unpreparable, now)
+			recordRestarts(r, connected, found, now)
 		}, nil
 	}
 	return nil, nil
@@ -213,29 +213,34 @@ func (r *removals) mayRejoin(now types.Millis) bool {
 	return false
 }
 
-// awaitedConsumers names the unprepared consumers that could lose their position at Kafka. A
-// silent connection does not count if its client fetches on another one, or keeps no position.
-func awaitedConsumers(unprepared, connected []clients.Client, now types.Millis) (ids []string) {
-	for _, c := range unprepared {
-		i, found := slices.BinarySearchFunc(connected, c, clientinfo.Compare)
-		if now-c.FetchedAt < planrecord.SilentMs || found && planrecord.IsPaused(connected[i], now) {
+// awaitedConsumers names the unprepared consumers that could lose their position at Kafka.
+func awaitedConsumers(found tasks.Report, connected []clients.Client, ret *meta.Return, now types.Millis) (ids []string) {
+	for _, c := range found.Unprepared {
+		whole := c
+		i, isConnected := slices.BinarySearchFunc(connected, c, clientinfo.Compare)
+		if isConnected {
+			whole = connected[i]
+		}
+		// A silent connection may be a leftover, unless its client has stopped fetching altogether.
+		isAwaited := now-c.FetchedAt < planrecord.SilentMs || isConnected && planrecord.IsPaused(whole, now)
+		switch {
+		case !c.IsJava() || clientinfo.IsRestoreConsumer(c.ClientID):
+		case !rejoins(whole, found): // it keeps the position of a partition that it has paused
+			isAwaited = isAwaited || whole.Member || c.FetchedAt >= ret.HandoverAt
+		case now-ret.HandoverAt >= planrecord.SilentMs && planrecord.RestartReason(whole, ret, now) == "":
+			isAwaited = false // it has had time to refresh its metadata, and a backlog can delay its next fetch by minutes
+		}
+		if isAwaited {
 			ids = append(ids, c.ClientID)
 		}
 	}
 	return ids
 }
 
-// withoutSlowMembers leaves out the Java group members that have had time to refresh their metadata. One that works
-// through a backlog can take minutes to fetch each partition again. It need not, because it gets new positions when it
-// rejoins. Other libraries give all their clients the same id, so a member could hide a consumer without a group.
-func withoutSlowMembers(unprepared, connected []clients.Client, ret *meta.Return, now types.Millis) []clients.Client {
-	if now-ret.HandoverAt < planrecord.SilentMs {
-		return unprepared
-	}
-	return slices.DeleteFunc(unprepared, func(c clients.Client) bool {
-		i, found := slices.BinarySearchFunc(connected, c, clientinfo.Compare)
-		return found && c.IsJava() && connected[i].Member && planrecord.RestartReason(connected[i], ret, now) == ""
-	})
+// rejoins reports whether a Java client consists only of members that the handover releases, and that get new positions
+// when they rejoin. Each fetches from a broker on one connection, so a further one is another consumer's with the same id.
+func rejoins(c clients.Client, found tasks.Report) bool {
+	return c.Member && found.Members[c.Key()] >= found.Fetchers[c.Key()]
 }
 
 // departure is how prepared clients get to Kafka.
@@ -274,12 +279,12 @@ func noteMove(r *meta.Return, moved departure) {
 
 // recordRestarts names the clients that will not continue at Kafka. Some may have connected since the preview.
 // A Java group member gets new positions when it rejoins, and Streams' restore consumer with each task.
-func recordRestarts(r *meta.Return, connected, unpreparable []clients.Client, now types.Millis) {
+func recordRestarts(r *meta.Return, connected []clients.Client, found tasks.Report, now types.Millis) {
 	var ids []string
-	unpreparable = clientinfo.Merge(unpreparable)
+	unpreparable := clientinfo.Merge(found.Unpreparable)
 	for _, c := range connected {
 		_, isUnprepared := slices.BinarySearchFunc(unpreparable, c, clientinfo.Compare)
-		getsNewPositions := c.IsJava() && (c.Member || clientinfo.IsRestoreConsumer(c.ClientID))
+		getsNewPositions := c.IsJava() && (rejoins(c, found) || clientinfo.IsRestoreConsumer(c.ClientID))
 		if planrecord.RestartReason(c, r, now) != "" || isUnprepared && !getsNewPositions {
 			ids = append(ids, c.ClientID)
 		}

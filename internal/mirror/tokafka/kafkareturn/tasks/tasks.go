@@ -163,6 +163,8 @@ type Report struct {
 	Unpreparable     []clients.Client `json:",omitempty"`
 	TransactionalIDs []string         `json:",omitempty"`
 	FlinkIDs         []string         `json:",omitempty"`
+	// Members counts the members of moving groups by client, and Fetchers the most connections on which it fetches from one broker.
+	Members, Fetchers map[string]int `json:",omitempty"`
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 	// DiskFree is by broker, in a survey. It is the free space of its fullest log directory.
@@ -259,7 +261,7 @@ func NewDispatcher(env *host.Env, peers *peer.Router) *Dispatcher {
 func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observe func([]Result)) (Report, error) {
 	image := d.env.Node.Image()
 	all, assigned := Report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]Part{}
-	all.DiskFree = map[types.BrokerID]int64{}
+	all.DiskFree, all.Members, all.Fetchers = map[types.BrokerID]int64{}, map[string]int{}, map[string]int{}
 	end := &ending{task: &t, image: image, isSettled: map[types.BrokerID]bool{}}
 	end.assign = func(image *meta.Image) []types.BrokerID { return d.assign(image, t.Parts) }
 	end.assigned = end.assign(image)
@@ -288,6 +290,12 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			all.Unpreparable = append(all.Unpreparable, r.Unpreparable...)
 			all.TransactionalIDs = append(all.TransactionalIDs, r.TransactionalIDs...)
 			all.FlinkIDs = append(all.FlinkIDs, r.FlinkIDs...)
+			for client, n := range r.Members {
+				all.Members[client] += n
+			}
+			for client, n := range r.Fetchers {
+				all.Fetchers[client] = max(all.Fetchers[client], n)
+			}
 			maps.Copy(all.DiskFree, r.DiskFree)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room

@@ -271,6 +271,7 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		j.update(func(r *Report) {
 			r.Clients = w.env.Clients.Connected()
 			r.Unprepared, r.Unpreparable = w.env.Clients.Unprepared(mirror)
+			r.Members, r.Fetchers = w.env.Clients.CountConsumers(mirror)
 		})
 		return nil
 	case Fence, Unfence:
