@@ -143,7 +143,7 @@ func (r returnCase) permissions() {
 		r.grant(kadm.NewACLs().Allow("User:writer").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(step.grant))
 		eventually(r.t, time.Minute, step.text, func() error {
 			if _, _, said := r.nodes[0].tidemark("mirror", "return", "standby", r.as("writer"), "--dry-run", "-o",
-				"wide"); !strings.Contains(strings.Join(strings.Fields(said), " "), step.text) {
+				"wide", "--accept", "unverified-transactions"); !strings.Contains(strings.Join(strings.Fields(said), " "), step.text) {
 				return fmt.Errorf("%s", said)
 			}
 			return nil

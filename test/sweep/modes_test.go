@@ -104,7 +104,7 @@ func (r *run) failOver() {
 func prepareContinue(keepBrokerSettings bool) func(*run) operation {
 	return func(r *run) operation {
 		r.failOver()
-		return r.returning(status.ReturnRequest{KeepBrokerSettings: keepBrokerSettings})
+		return r.returning(status.ReturnRequest{KeepBrokerSettings: keepBrokerSettings, Accept: []string{"unverified-transactions"}})
 	}
 }
 

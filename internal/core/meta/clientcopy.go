@@ -14,6 +14,8 @@ type ClientCopy struct {
 	Fillers string `json:"fillers,omitempty"`
 	// Probed are the topics whose limits may be lifted at Kafka to find a topic operator, sorted. It is never modified.
 	Probed []string `json:"probed,omitempty"`
+	// OldProducerIDs, if positive, is the producer id below which a new Kafka must issue none.
+	OldProducerIDs types.ProducerID `json:"oldProducerIds,omitempty" level:"14"`
 }
 
 // ClientTopic is a topic's part of ClientCopy.

@@ -19,7 +19,7 @@ const (
 	adminWrite
 )
 
-// ownInit is an InitProducerId for one of a copy's own transactional ids.
+// ownInit is an InitProducerId for one of a copy's own transactional ids, or for none.
 type ownInit struct{ kmsg.Request }
 
 // kindOf takes each of a Writer's requests for an adminWrite, unless it knows better.

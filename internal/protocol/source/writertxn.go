@@ -140,6 +140,38 @@ func (w Writer) InitTransactor(ctx context.Context, t *Transactor) (err error) {
 	return err
 }
 
+// TakeProducerIDs asks a broker for ids of idempotent producers, and returns the highest. That is types.NoProducer while the
+// broker waits for its next block.
+func (w Writer) TakeProducerIDs(ctx context.Context, broker types.BrokerID, count int) (types.ProducerID, error) {
+	requests := make([]kmsg.Request, count)
+	for i := range requests {
+		requests[i] = ownInit{kmsg.NewPtrInitProducerIDRequest()}
+	}
+	responses, err := w.sendInOrder(ctx, broker, requests...)
+	highest := types.NoProducer
+	for i := 0; i < count && err == nil; i++ {
+		resp := responses[i].(*kmsg.InitProducerIDResponse)
+		if Code(resp.ErrorCode) != errcode.CoordinatorLoadInProgress {
+			highest, err = max(highest, types.ProducerID(resp.ProducerID)), Rejection("InitProducerId", Code(resp.ErrorCode), nil)
+		}
+	}
+	return highest, err
+}
+
+// AllTransactors lists the transactional ids of all brokers, as far as the user may describe them.
+func (w Writer) AllTransactors(ctx context.Context) ([]Transactor, error) {
+	md, err := w.Metadata(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	lists := make([][]Transactor, len(md.Brokers))
+	err = Overlap(ctx, len(lists), RequestsAtOnce, func(i int) (err error) {
+		lists[i], err = w.Transactors(ctx, md.Brokers[i].ID, nil)
+		return err
+	})
+	return slices.Concat(lists...), err
+}
+
 // BeginTransaction adds a partition to t's transaction.
 func (w Writer) BeginTransaction(ctx context.Context, t *Transactor, tp types.TopicPartition) error {
 	resp, err := sendWrite[*kmsg.AddPartitionsToTxnResponse](ctx, w, t.Coordinator, &kmsg.AddPartitionsToTxnRequest{TransactionalID: t.Name,

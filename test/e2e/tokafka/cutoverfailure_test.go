@@ -2,41 +2,38 @@ package tokafka
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vfs/faultfs"
 )
 
-func TestAReturnReportsThatANodeFailedDuringItsCutover(t *testing.T) {
-	for _, fails := range []bool{false, true} {
-		t.Run(fmt.Sprint(fails), func(t *testing.T) {
-			inBubble(t, layout{}, func(t *testing.T, p *pair) {
-				p.kafka.createTopic("orders", 1, week)
-				p.kafka.produce("orders", "a")
-				p.startMirror("orders")
-				p.failOver()
-				p.here.produce("orders", "b")
-				wait := p.loseKafkaIn(meta.ReturnDraining)
-				p.startReturn(status.ReturnRequest{MoveClients: true})
-				wait()
-				if fails {
-					p.restartStandby()
-				}
-				p.endFaults()
-				ret := p.awaitEnd(meta.ReturnDone, "")
-				isReported := slices.ContainsFunc(ret.Findings, func(f meta.ReturnFinding) bool {
-					return f.Code == "unacknowledged-writes"
-				})
-				if isReported != fails {
-					t.Errorf("the result: %q", ret.Notes)
-				}
-			})
-		})
-	}
+// The producer of a batch that has had no response sends it again after its request timeout.
+func TestACutoverIsRepeatedAfterANodeHasFailed(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithOrders(nil)
+		before := p.here.records("orders")
+		send := func(b *node) error {
+			topic, _ := b.Image().TopicByName("orders")
+			return sendAsProducer7(t.Context(), b.connection(), topic.ID, "retried")
+		}
+		check(t, send(p.here))
+		wait := p.loseKafkaIn(meta.ReturnDraining)
+		p.startReturn(status.ReturnRequest{MoveClients: true})
+		wait()
+		p.restartStandby()
+		time.Sleep(30 * time.Second) // that timeout, in virtual time
+		if p.operation().Committed() {
+			check(t, send(p.kafka))
+		} else {
+			check(t, send(p.here))
+		}
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", append(before, "retried")...)
+	})
 }
 
 func TestAReturnNamesTheNodeWhoseVaultDiskHasFailed(t *testing.T) {

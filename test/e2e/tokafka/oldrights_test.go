@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 func oldPasswords(users ...string) (r status.ReturnRequest) {
@@ -83,11 +85,60 @@ func TestAReturnCarriesNoPasswordThatKafkasBrokersCouldUse(t *testing.T) {
 		p.here.setPassword("rotated", kadm.ScramSha256, "new")
 		p.here.setPassword("revoked", kadm.ScramSha256, "new")
 		wantText(t, p.preview(status.ReturnRequest{}).Blockers, "for each of: rotated.")
-		wantText(t, p.preview(oldPasswords("rotated")).Message, "if it is one of: revoked.")
-		p.startReturn(oldPasswords("rotated"))
+		wantText(t, p.preview(oldPasswords("rotated")).Blockers, "broker-user:USER for each other one of: revoked.")
+		p.startReturn(status.ReturnRequest{Accept: []string{"old-password:rotated", "broker-user:revoked"}})
 		p.awaitEnd(meta.ReturnDone, "")
 		if now := p.kafka.credentialOf("rotated", meta.ScramSHA256); !bytes.Equal(now.StoredKey, before.StoredKey) {
 			t.Error("the password has changed at Kafka")
 		}
+	})
+}
+
+func TestAChangeOfAUserThatKafkasBrokersCouldUseHaltsTheCopy(t *testing.T) {
+	settings := maps.Clone(withAuthorizer)
+	settings["sasl.mechanism.inter.broker.protocol"] = meta.ScramSHA256
+	inBubble(t, layout{kafka: settings, here: withAuthorizer}, func(t *testing.T, p *pair) {
+		p.kafka.setPassword("revoked", kadm.ScramSha256, "old") // it has an ACL
+		p.stayWithRights()
+		p.copyOnly(status.ReturnRequest{})
+		p.here.setPassword("revoked", kadm.ScramSha256, "new")
+		p.startReturn(status.ReturnRequest{})
+		wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltChange).Halted}, "--accept broker-user")
+		p.startReturn(status.ReturnRequest{Accept: []string{"broker-user:revoked"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		here, atKafka := p.here.credentialOf("revoked", meta.ScramSHA256), p.kafka.credentialOf("revoked", meta.ScramSHA256)
+		if !bytes.Equal(here.StoredKey, atKafka.StoredKey) {
+			t.Error("Kafka lacks the accepted password")
+		}
+	})
+}
+
+func TestCarriedGrantsLetNobodyWriteBeforeTheCutover(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithOrders(nil)
+		p.here.grant("alice")
+		reader := grantRequest("reader") // without it, alice's topic would be open to everyone
+		reader.Creations[0].ResourceName, reader.Creations[0].Operation = "alice", kmsg.ACLOperationRead
+		_, err := reader.RequestWith(t.Context(), p.here.client)
+		check(t, err)
+		wantWriter := func(when string, want bool) {
+			if !p.kafka.hasGrant("reader") || p.kafka.hasGrant("alice") != want {
+				t.Errorf("%s, Kafka has the reader: %t, and the writer: %t", when, p.kafka.hasGrant("reader"), p.kafka.hasGrant("alice"))
+			}
+		}
+		p.copyOnly(openToOthers)
+		wantWriter("during the copy", false)
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.OffsetCommit}
+		})
+		p.startReturn(status.ReturnRequest{})
+		await(t, "the cutover times out", func() bool {
+			return p.operation().HaltCode == meta.HaltTimeout && p.operation().Phase == meta.ReturnVerifying
+		})
+		wantWriter("after a failed cutover", false)
+		p.endFaults()
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		wantWriter("after the return", true)
 	})
 }

@@ -1,7 +1,10 @@
 package tokafka
 
 import (
+	"context"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,8 +14,11 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/relay"
 )
 
 // connect returns another client of the node.
@@ -27,15 +33,7 @@ func TestTheCutoverToANewKafkaWaitsForProducersWithOldIDs(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.loseKafka(nil)
 		producer := p.here.connect(kgo.ClientID("checkout"), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ConnIdleTimeout(10*time.Minute))
-		builder := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: 7}}) // as Kafka would have issued it
-		builder.Append(1, nil, []byte("a"))
-		raw, err := builder.Build()
-		check(t, err)
-		write := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{
-			Topic: "orders", TopicID: p.orderID(), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}},
-		}}}
-		_, err = write.RequestWith(t.Context(), producer.SeedBrokers()[0])
-		check(t, err)
+		check(t, sendAsProducer7(t.Context(), producer.SeedBrokers()[0], p.orderID(), "a"))
 		request := status.ReturnRequest{To: toNewCluster.To, MoveClients: true}
 		if restarts := p.preview(request).Restarts; len(restarts) != 1 || restarts[0].Reason != planrecord.RestartProducerID {
 			t.Errorf("the preview names %+v", restarts)
@@ -46,6 +44,55 @@ func TestTheCutoverToANewKafkaWaitsForProducersWithOldIDs(t *testing.T) {
 			return strings.Contains(st.Waiting, "would issue again: checkout")
 		})
 		producer.Close()
+		p.awaitEnd(meta.ReturnDone, "")
+	})
+}
+
+// sendAsProducer7 writes the first batch of a producer to orders, with an id that Kafka could have issued.
+func sendAsProducer7(ctx context.Context, to kmsg.Requestor, id [16]byte, value string) error {
+	builder := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: 7}})
+	builder.Append(types.Millis(time.Now().UnixMilli()), nil, []byte(value))
+	raw, err := builder.Build()
+	if err != nil {
+		return err
+	}
+	write := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: "orders", TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}},
+	}}}
+	r, err := write.RequestWith(ctx, to)
+	return errorOf(err, func() int16 { return r.Topics[0].Partitions[0].ErrorCode })
+}
+
+func TestANewKafkaIssuesNoIDOfAnIdleProducer(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.loseKafka(nil)
+		idle := p.here.connect()
+		check(t, sendAsProducer7(t.Context(), idle.SeedBrokers()[0], p.orderID(), "a"))
+		idle.Close()
+		var next atomic.Int64 // Kafka counts up from zero
+		respondTo(p, kmsg.InitProducerID, func(r *kmsg.InitProducerIDRequest) kmsg.Response {
+			response := r.ResponseKind().(*kmsg.InitProducerIDResponse)
+			response.ProducerID = next.Add(1) - 1
+			if response.ProducerID%1000 == 999 {
+				response.ProducerID, response.ErrorCode = -1, kerr.CoordinatorLoadInProgress.Code
+			}
+			return response
+		})
+		p.startReturn(status.ReturnRequest{To: toNewCluster.To, MoveClients: true})
+		p.awaitEnd(meta.ReturnDone, "")
+		if next.Load() <= 10_007 {
+			t.Errorf("Kafka issues the id %d next", next.Load())
+		}
+	})
+}
+
+func TestAMoveIsBlockedIfNoRecordShowsTheOldProducerIDs(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.loseKafka(nil)
+		check(t, sendAsProducer7(t.Context(), p.here.connection(), p.orderID(), "a"))
+		p.here.deleteRecords("orders", 1)
+		wantText(t, p.preview(toNewCluster).Blockers, "--accept old-producer-ids")
+		p.startReturn(status.ReturnRequest{To: toNewCluster.To, Accept: []string{"old-producer-ids"}})
 		p.awaitEnd(meta.ReturnDone, "")
 	})
 }
@@ -115,30 +162,20 @@ func TestAnInstanceThatWasReplacedHereIsFencedAtKafka(t *testing.T) {
 	})
 }
 
-// Flink initializes its producer for each transaction, so one that has run two is another application's.
 func TestAReplacedInstanceWithAnIDLikeFlinksIsFenced(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, week)
-		ordinary, flink := p.kafka.initProducer("tx-0-1"), p.kafka.initProducer("sink-0-1")
+		old := []func(commit bool) error{p.kafka.initProducer("tx-0-1"), p.kafka.initProducer("tx-0-2")}
 		p.startMirror("orders")
 		p.failOver()
-		replacement := p.here.initProducer("tx-0-1")
-		for range 2 {
-			check(t, replacement(true))
-			await(t, "the commit is complete", func() bool {
-				described, err := p.here.admin.DescribeTransactions(t.Context(), "tx-0-1")
-				return err == nil && described["tx-0-1"].State == "CompleteCommit"
-			})
-		}
-		check(t, p.here.initProducer("sink-0-1")(true))
-		p.here.initProducer("new-0-1")
+		check(t, p.here.initProducer("tx-0-1")(true))
+		p.here.initProducer("tx-0-2")
 		p.startReturn(status.ReturnRequest{})
-		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "whose transactions must stay open: sink-0-1.")
-		if err := ordinary(false); err != kerr.ProducerFenced {
-			t.Errorf("the replaced instance gets %v", err)
-		}
-		if err := flink(false); err != nil {
-			t.Errorf("Flink's producer gets %v", err)
+		p.awaitEnd(meta.ReturnDone, "")
+		for i, begin := range old {
+			if err := begin(false); err != kerr.ProducerFenced {
+				t.Errorf("the replaced instance %d gets %v", i, err)
+			}
 		}
 	})
 }
@@ -157,5 +194,59 @@ func TestAProducerThatMayWorkOnHiddenTopicsIsNotFenced(t *testing.T) {
 		p.startReturn(status.ReturnRequest{})
 		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "because they may have worked there since: both.")
 		check(t, atKafka(false))
+	})
+}
+
+func TestACopyLeavesTheVerificationOfKafkasOtherProducersOn(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.transact("orders", "moved")(true)
+		time.Sleep(time.Second)
+		p.startMirror("orders")
+		p.failOver()
+		p.here.transact("orders", "a")(true)
+		p.kafka.createTopic("other", 1, week)
+		p.verifyTransactions()
+		if plan := p.preview(status.ReturnRequest{}); len(plan.Settings) != 1 {
+			t.Errorf("without other producers, the plan changes %v: %q", plan.Settings, plan.Message)
+		}
+		time.Sleep(time.Second)
+		p.kafka.transact("other", "elsewhere")(true)
+		if plan := p.preview(status.ReturnRequest{}); len(plan.Settings) > 0 || plan.Plan == "" {
+			t.Errorf("with another producer, the plan %q changes %v", plan.Plan, plan.Settings)
+		}
+		if plan := p.preview(status.ReturnRequest{Accept: []string{"unverified-transactions"}}); len(plan.Settings) != 1 {
+			t.Errorf("once that is accepted, the plan changes %v", plan.Settings)
+		}
+	})
+}
+
+// verifyTransactions makes Kafka show the setting that protects from hanging transactions, and let it be turned off.
+func (p *pair) verifyTransactions() {
+	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+		if key != kmsg.DescribeConfigs && key != kmsg.IncrementalAlterConfigs {
+			return relay.Treatment{}
+		}
+		request, _ := decode() // Kafka rejects a malformed one
+		switch r := request.(type) {
+		case *kmsg.DescribeConfigsRequest:
+			if first := r.Resources[0]; slices.Equal(first.ConfigNames, []string{writeback.Verification}) {
+				response := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+				response.Resources = []kmsg.DescribeConfigsResponseResource{{
+					ResourceType: first.ResourceType, ResourceName: first.ResourceName,
+					Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+						{Name: writeback.Verification, Value: new("true"), Source: kmsg.ConfigSourceDefaultConfig},
+					},
+				}}
+				return relay.Treatment{Response: response}
+			}
+		case *kmsg.IncrementalAlterConfigsRequest:
+			if first := r.Resources[0]; first.Configs[0].Name == writeback.Verification {
+				response := r.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+				response.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ResourceType: first.ResourceType}}
+				return relay.Treatment{Response: response}
+			}
+		}
+		return relay.Treatment{}
 	})
 }

@@ -37,12 +37,19 @@ const (
 	OldPassword Harm = "old-password"
 	// OldACLs stay at Kafka although they were removed here, because they are outside the mirror's filter.
 	OldACLs Harm = "old-acls"
+	// BrokerUser may be the one as whom Kafka's brokers authenticate, and its credential is changed. It is accepted by user.
+	BrokerUser Harm = "broker-user"
+	// OldProducerIDs are issued again by a new Kafka, because they are not used up there.
+	OldProducerIDs Harm = "old-producer-ids"
+	// UnverifiedTransactions are those of Kafka's other producers while the copy has turned their verification off.
+	UnverifiedTransactions Harm = "unverified-transactions"
 	// Mismatch means that Kafka differs from the plan at the end.
 	Mismatch Harm = "mismatch"
 )
 
 var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, SplitApplication,
-	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, RejectedClients, OldPassword, OldACLs, Mismatch}
+	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, RejectedClients, OldPassword, OldACLs, BrokerUser, OldProducerIDs,
+	UnverifiedTransactions, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }
@@ -59,7 +66,9 @@ func (a Accepted) Has(h Harm, topic string) bool {
 func (a Accepted) Validate() error {
 	for _, name := range a {
 		harm, topic, hasTopic := strings.Cut(name, ":")
-		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges, RejectedClients, OldACLs}, Harm(harm))
+		takesNoTopic := slices.Contains([]Harm{
+			Mismatch, Lockout, UnrecordedChanges, RejectedClients, OldACLs, OldProducerIDs, UnverifiedTransactions,
+		}, Harm(harm))
 		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || takesNoTopic) {
 			return fmt.Errorf("cannot accept %q: use a name that the preview prints, such as %s", name, OlderRecords.On("orders"))
 		}

@@ -34,11 +34,9 @@ var restartNotes = map[string]note.Note{
 
 var (
 	noteOldProducerIDs = note.Before.Of("restart-producers").
-				Asks("Restart these producers here, because the cutover waits until they have new producer ids").
-				Explains("The new Kafka would issue the ids of these idempotent producers again, and then drop acknowledged " +
+		Asks("Restart these producers here, because the cutover waits until they have new producer ids").
+		Explains("The new Kafka would issue the ids of these idempotent producers again, and then drop acknowledged " +
 			"records as duplicates. The cutover waits until you restart or stop them")
-	noteIdleProducers = Warning("old-producer-ids", "No producer that has been running since before the failover may write "+
-		"to the new Kafka, which would issue its producer id again and drop records. Restart the idle ones too.")
 )
 
 // Resume previews taking running clients along in a return that is in progress. shown describes that return.
@@ -73,9 +71,6 @@ func warnOfTwoPhase(p *Planning) {
 func planClients(p *Planning) {
 	d, ret := p.Draft, p.Draft.Return
 	p.Shown.MoveClients = ret.MoveClients
-	if !p.Facts.IsSource() && !d.way().KeepsBatches {
-		d.Notes.Add(noteIdleProducers)
-	}
 	if !ret.MoveClients {
 		d.Notes.Add(noteClients.About(p.Facts.Groups.ActiveHere...))
 		return

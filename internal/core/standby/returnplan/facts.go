@@ -23,6 +23,8 @@ type Facts struct {
 	Nodes int
 	// Early is set if the topics are still mirrored. The plan is then only a preview.
 	Early bool
+	// IsUpgrading is set while the cluster has the previous release's feature level.
+	IsUpgrading bool `json:",omitempty"`
 	// Running is set if the plan amends a return in progress.
 	Running *Running `json:",omitempty"`
 	Mirror  Mirror

@@ -109,7 +109,7 @@ var weightless = map[reflect.Type]string{
 		CopyOnly TimeoutMs Force Direct Pipelined LiftFence Prepared Delivered Settings Earlier Unreplayed GroupEffects
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
 		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder
-		Users Following Guest`,
+		Users Following Guest OldProducerIDs`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
 		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver
 		OriginalTail Basis ReplacesMirrored`,

@@ -180,6 +180,8 @@ type Verification struct {
 	// IsOff is set if no broker verifies, IsPinned if one would ignore a cluster-wide value, and IsHidden if the user
 	// may not read the setting.
 	IsOff, IsPinned, IsHidden bool
+	// HasOtherProducers is set if transactional producers may be writing to other topics than the operation's.
+	HasOtherProducers bool `json:",omitempty"`
 	// Value is the cluster-wide one, and Rejection the response to turning it off.
 	Value     *string
 	Rejection *Failure

@@ -23,8 +23,9 @@ var (
 	blockOldPasswords = Blocker(string(outcome.OldPassword), "An old password may keep working at Kafka, because a return "+
 		"changes neither PLAIN passwords nor those of privileged users. Make the change there yourself, and add "+
 		"--accept %s for each of", outcome.OldPassword.On("USER"))
-	noteMayBeBrokers = Warning("broker-user", "Kafka hides as whom its brokers authenticate, and a change of that user would "+
-		"disconnect them. List it in super.users here if it is one of")
+	blockMayBeBrokers = Blocker(string(outcome.BrokerUser), "Kafka hides as whom its brokers authenticate, and a change of that "+
+		"user would disconnect them. List theirs in super.users here, and add --accept %s for each other one of",
+		outcome.BrokerUser.On("USER"))
 	blockRemovesOwn = Blocker("own-user", "The return, the mirror or Kafka's brokers may authenticate as users that were "+
 		"removed here. Create them here again, or remove them at Kafka yourself")
 )
@@ -56,8 +57,9 @@ func planChangedUsers(p *Planning) {
 		}
 	}
 	for _, id := range slices.Concat(d.Return.Users.Set, d.Return.Users.Removed) {
-		if slices.Contains(p.Facts.Security.UnlikelyBrokers, id.User) {
-			d.Notes.AddFor(noteMayBeBrokers, id.User)
+		isAccepted := outcome.Accepted(p.Request.Accept).Has(outcome.BrokerUser, id.User)
+		if slices.Contains(p.Facts.Security.UnlikelyBrokers, id.User) && !isAccepted {
+			d.Notes.AddFor(blockMayBeBrokers, id.User)
 		}
 	}
 	checkOldPasswords(p, slices.Compact(planrecord.Sorted(unconfirmed)))

@@ -66,12 +66,15 @@ type Backlog struct {
 	Transactional        bool
 	// Markers counts the ends of transactions.
 	Markers int64
+	// KafkaProducers is above the ids that a Kafka has given to the producers of these records, or 0 if there are none.
+	KafkaProducers types.ProducerID `json:",omitempty"`
 }
 
 // Add includes another backlog.
 func (b *Backlog) Add(o Backlog) {
 	b.Records, b.Bytes, b.Gaps = b.Records+o.Records, b.Bytes+o.Bytes, b.Gaps+o.Gaps
 	b.Transactional, b.Markers = b.Transactional || o.Transactional, b.Markers+o.Markers
+	b.KafkaProducers = max(b.KafkaProducers, o.KafkaProducers)
 }
 
 // Shared is the local offset up to which the logs agree.

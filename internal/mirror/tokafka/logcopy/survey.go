@@ -18,6 +18,9 @@ func Measure(l Log, from types.Offset) (writeback.Backlog, error) {
 	for ; s.batch(); s.pos = s.header.NextOffset() {
 		n, size := min(int64(s.header.RecordsCount), int64(s.header.NextOffset()-s.pos)), int64(len(s.raw))
 		b.Add(writeback.Backlog{Bytes: size, Gaps: -n, Transactional: s.header.IsTransactional()})
+		if s.header.ProducerID < types.FirstOwnProducerID {
+			b.KafkaProducers = max(b.KafkaProducers, s.header.ProducerID+1)
+		}
 		if s.header.IsControl() {
 			b.Markers += n
 		} else {

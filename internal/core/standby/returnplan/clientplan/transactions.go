@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 )
@@ -15,6 +16,7 @@ import (
 func (w *way) Prepare(p *returnplan.Planning) {
 	planTransactions(p)
 	planElections(p)
+	planProducerIDs(p)
 }
 
 // planTransactions decides how markers get into Kafka's logs.
@@ -98,6 +100,9 @@ func planDirect(d *returnplan.Draft, keepBrokerSettings bool) (obstacle string) 
 		return "a broker has its own " + writeback.Verification + "=true"
 	case v.Rejection != nil:
 		return "Kafka rejects the broker setting: " + v.Rejection.Text
+	case v.HasOtherProducers && !outcome.Accepted(d.Return.Accepted).Has(outcome.UnverifiedTransactions, ""):
+		return fmt.Sprintf("other transactional producers may be using Kafka, and need %s. To turn that off anyway, add --accept %s",
+			writeback.Verification, outcome.UnverifiedTransactions)
 	case !v.IsOff:
 		d.Return.Settings = []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, v.Value, new("false"), v.Value)}
 	}

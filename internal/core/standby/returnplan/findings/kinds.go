@@ -19,23 +19,21 @@ var (
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted        = note.Warning.Of("aborted-transactions")
-	Unfenced       = note.Warning.Of("unfenced-producers")
-	Unacknowledged = note.Warning.Of("unacknowledged-writes")
-	Unanswered     = note.Warning.Of("unanswered-request")
-	Recopied       = note.Warning.Of("logs-copied-again")
-	HiddenEpochs   = note.Warning.Of("hidden-epochs")
-	Holes          = note.Loss.Of("holes")
-	LeftBehind     = note.Loss.Of("left-behind")
-	Expired        = note.Loss.Of("tail-expired")
-	Unselected     = note.Detail.Of("unselected")
-	Routed         = note.Outcome.Of("route")
-	Delivered      = note.Outcome.Of("delivered")
-	Routine        = note.Detail.Of("routine")
+	Aborted      = note.Warning.Of("aborted-transactions")
+	Unfenced     = note.Warning.Of("unfenced-producers")
+	Unanswered   = note.Warning.Of("unanswered-request")
+	Recopied     = note.Warning.Of("logs-copied-again")
+	HiddenEpochs = note.Warning.Of("hidden-epochs")
+	Holes        = note.Loss.Of("holes")
+	LeftBehind   = note.Loss.Of("left-behind")
+	Expired      = note.Loss.Of("tail-expired")
+	Unselected   = note.Detail.Of("unselected")
+	Routed       = note.Outcome.Of("route")
+	Delivered    = note.Outcome.Of("delivered")
+	Routine      = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged, Unanswered,
-		Recopied}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unanswered, Recopied}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.

@@ -2,6 +2,7 @@ package driving
 
 import (
 	"context"
+	"errors"
 
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
@@ -20,18 +21,19 @@ func (d *returnDriver) revokedACLs() []string {
 	return notes.Messages()
 }
 
-// liftQuotas takes back the quotas of a failed cutover, which could keep the copy from catching up.
+// takeBackAccess reverts the grants of a failed cutover, and its quotas, which could keep the copy from catching up.
 // It may fail, because Kafka may be why the cutover did.
-func (d *returnDriver) liftQuotas(ctx context.Context) {
-	if len(d.Ret.Quotas) == 0 {
+func (d *returnDriver) takeBackAccess(ctx context.Context) {
+	if len(d.Ret.ACLs)+len(d.Ret.Quotas) == 0 {
 		return
 	}
 	kafka, err := d.Env.DialWriter(d.Ret.Bootstrap, d.Ret.ClientConfig, d.Ret.ClusterID)
 	if err == nil {
 		defer kafka.Close()
-		err = kafkaaccess.RevertQuotas(ctx, kafka, d.Ret.Quotas)
+		grants, unread := kafkaaccess.LateGrants(ctx, kafka, d.Ret.ACLs)
+		err = errors.Join(unread, kafkaaccess.RevertACLs(ctx, kafka, grants), kafkaaccess.RevertQuotas(ctx, kafka, d.Ret.Quotas))
 	}
 	if err != nil {
-		d.Env.Logger.Warn("carried quotas may stay in force at Kafka and slow the copy", "mirror", d.Mirror.Name, "err", err)
+		d.Env.Logger.Warn("carried grants and quotas may stay in force at Kafka during the copy", "mirror", d.Mirror.Name, "err", err)
 	}
 }

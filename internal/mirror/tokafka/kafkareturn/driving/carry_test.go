@@ -37,7 +37,7 @@ func TestAFailedCutoverLiftsItsQuotas(t *testing.T) {
 	d, key := carrying(t), meta.QuotaKey{User: meta.DefaultEntity, Key: "producer_byte_rate"}
 	d.Ret.Quotas = []meta.QuotaChange{{QuotaKey: key, Before: "5000", After: "1000"}}
 	check(t, kafkaaccess.SetQuotas(t.Context(), d.Kafka, d.Ret.Quotas))
-	d.liftQuotas(t.Context())
+	d.takeBackAccess(t.Context())
 	if present, err := kafkaaccess.Quotas(t.Context(), d.Kafka); err != nil || present[key] != "5000" {
 		t.Errorf("Kafka has %v: %v", present, err)
 	}

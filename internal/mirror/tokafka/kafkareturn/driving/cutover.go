@@ -27,6 +27,9 @@ import (
 
 // cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
 func (d *returnDriver) cutOver(ctx context.Context) error {
+	if d.mustRepeatHandover() {
+		return d.Update(ctx, cancelCutover)
+	}
 	if _, err := d.Run(ctx, tasks.Fence, d.Parts); err != nil {
 		return err
 	}
@@ -48,11 +51,13 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if !released.IsDone {
 		return d.Update(ctx, released.Change)
 	}
+	if d.mustRepeatHandover() {
+		return d.Update(ctx, cancelCutover)
+	}
 	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		released.Change(r)
 		d.recordUnfenced(r)
-		d.recordUnacknowledged(r)
 		r.Groups = len(groups.Moving)
 		r.Deletions = deletions.StillDeleted(r.Deletions, d.Env.Node.Image(), offsets)
 		d.recordLeftBehind(r, groups.Filtered)
@@ -91,10 +96,17 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	return groups, groups.Idle()
 }
 
-// release gives Kafka the groups' offsets and the quotas while the way proves that it has all records.
+// release gives Kafka the applications' grants, the groups' offsets and the quotas while the way proves that it has all records.
 func (d *returnDriver) release(ctx context.Context, offsets []meta.RestoredOffset) (running.Advance, error) {
 	var writing errgroup.Group
 	writing.Go(func() error {
+		grants, err := kafkaaccess.LateGrants(ctx, d.Kafka, d.Ret.ACLs)
+		if err == nil {
+			err = kafkaaccess.ChangeACLs(ctx, d.Kafka, grants, nil)
+		}
+		if err != nil {
+			return err
+		}
 		if err := running.CommitOffsets(ctx, d.Kafka, offsets); err != nil {
 			return err
 		}
@@ -116,6 +128,9 @@ func (d *returnDriver) endTransactions(ctx context.Context) error {
 	return cmp.Or(opentxns.Pending(&settled, 0), err)
 }
 
+// cancelCutover stores the decision to lift the fence. Unlike a halt, it lets the return continue afterwards.
+func cancelCutover(r *meta.Return) { r.FencedAt = 0 }
+
 // reopen lets clients write here again after a cutover has failed.
 func (d *returnDriver) reopen(ctx context.Context) error {
 	if _, err := d.Run(ctx, tasks.Unfence, d.FencedParts()); err != nil {
@@ -124,7 +139,7 @@ func (d *returnDriver) reopen(ctx context.Context) error {
 	if err := d.way.Halt(ctx); err != nil {
 		return err
 	}
-	d.liftQuotas(ctx)
+	d.takeBackAccess(ctx)
 	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.CutoverFailed)
 		r.FencedAt = 0

@@ -1,6 +1,7 @@
 package driving
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,12 +44,14 @@ const (
 // says what it waits for, and is nil once the clients are ready.
 func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next running.Change, err error) {
 	now := d.Env.Node.Now()
+	if d.mustRepeatHandover() {
+		return running.CancelHandover, nil
+	}
 	d.awaited, err = d.checkHandover(ctx, groups)
 	if d.awaited != nil || err != nil {
 		return nil, err
 	}
 	if d.Ret.HandoverAt == 0 {
-		d.rememberLeaders()
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}
 	if d.Ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here
@@ -107,7 +110,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 
 // checkHandover returns what the operator must change before the handover can continue.
 func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet) (waiting, err error) {
-	waiting = checkReadersStopped(d.Ret, groups)
+	waiting = cmp.Or(checkReadersStopped(d.Ret, groups), d.awaitRetries())
 	mayReissueIDs := d.Ret.ClusterID != d.Mirror.SourceClusterID && !returnway.Of(d.Ret).KeepsBatches
 	if waiting == nil && d.Ret.ReleasedAt == 0 && mayReissueIDs {
 		waiting, err = d.checkProducerIDs(ctx)

@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -34,6 +38,40 @@ func (d *returnDriver) checkProducerIDs(ctx context.Context) (waiting, err error
 	return waiting, err
 }
 
+// useUpTime is how often the progress of useUpProducerIDs is reported.
+const useUpTime = 10 * time.Second
+
+// useUpProducerIDs takes ids from each broker of a new Kafka until it issues none that a running producer can have.
+func (d *returnDriver) useUpProducerIDs(ctx context.Context) (waiting, err error) {
+	limit := d.Ret.OldProducerIDs
+	if limit == 0 || outcome.Accepted(d.Ret.Accepted).Has(outcome.OldProducerIDs, "") {
+		return nil, nil
+	}
+	md, err := d.Kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return nil, err
+	}
+	began, reached := clock.Now(ctx), make([]types.ProducerID, len(md.Brokers))
+	err = source.Overlap(ctx, len(reached), source.RequestsAtOnce, func(i int) error {
+		for count := 1; reached[i] < limit && clock.Since(ctx, began) < useUpTime; count = min(2*count, 256) {
+			highest, err := d.Kafka.TakeProducerIDs(ctx, md.Brokers[i].ID, count)
+			if err != nil {
+				return err
+			}
+			if highest == types.NoProducer && !host.Sleep(ctx, departurePoll) {
+				return ctx.Err()
+			}
+			reached[i] = max(reached[i], highest)
+		}
+		return nil
+	})
+	if err == nil && len(reached) > 0 && slices.Min(reached) < limit {
+		waiting = fmt.Errorf("the return is using up the old cluster's producer ids at Kafka, and has reached %d of %d; to skip that, "+
+			"restart every idempotent producer, and add --accept %s", slices.Min(reached), limit, outcome.OldProducerIDs)
+	}
+	return waiting, err
+}
+
 // fencing is what has become of a transactional id at Kafka.
 type fencing int8
 
@@ -41,7 +79,6 @@ const (
 	fenced     fencing = iota // or Kafka does not know the id
 	stillInUse                // an instance may work there, on topics that are not returned
 	denied
-	likeFlinks // a job may still have to commit its transaction there
 )
 
 // fencings has the outcome for each transactional id that fenceReplaced has handled.
@@ -57,7 +94,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	}
 	task := tasks.Task{Kind: tasks.Transactors, Since: promotedAt, TwoPhase: *d.twoPhaseNames()}
 	found, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, task, nil)
-	ids := slices.DeleteFunc(slices.Concat(found.TransactionalIDs, found.FlinkIDs), func(id string) bool {
+	ids := slices.DeleteFunc(found.TransactionalIDs, func(id string) bool {
 		_, isHandled := running.Remember[fencings](d.Progress).Load(id)
 		return isHandled
 	})
@@ -68,16 +105,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	spared := planrecord.Sorted(found.FlinkIDs)
 	return source.Overlap(ctx, len(ids), source.RequestsAtOnce, func(i int) error {
-		if planrecord.Has(spared, ids[i]) {
-			outcome := fenced
-			if _, isKnown := known[ids[i]]; isKnown {
-				outcome = likeFlinks
-			}
-			running.Remember[fencings](d.Progress).Store(ids[i], outcome)
-			return nil
-		}
 		outcome, err := d.fence(ctx, ids[i], known, func(t *source.Transactor) bool {
 			isUnused := t.StartedAt < 0 // Kafka does not say when such an instance was initialized
 			return t.IsOngoing() || hasOtherTopics && (isUnused || t.StartedAt > promotedAt)
@@ -104,15 +132,7 @@ func (d *returnDriver) firstPromotion() (at types.Millis, found bool) {
 // kafkasTransactors lists Kafka's transactional ids that the user may describe, and reports whether Kafka may have topics
 // that are not returned.
 func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]source.Transactor, hasOtherTopics bool, err error) {
-	md, err := d.Kafka.Metadata(ctx, []string{})
-	if err != nil {
-		return nil, false, err
-	}
-	lists := make([][]source.Transactor, len(md.Brokers))
-	err = source.Overlap(ctx, len(lists), source.RequestsAtOnce, func(i int) (err error) {
-		lists[i], err = d.Kafka.Transactors(ctx, md.Brokers[i].ID, nil)
-		return err
-	})
+	listed, err := d.Kafka.AllTransactors(ctx)
 	if running.IsForbidden(err) { // a Kafka before 3.0 cannot list transactional ids
 		return nil, false, nil
 	}
@@ -120,7 +140,7 @@ func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]
 		return nil, false, err
 	}
 	known = map[string]source.Transactor{}
-	for _, t := range slices.Concat(lists...) {
+	for _, t := range listed {
 		known[t.Name] = t
 	}
 	hasOtherTopics, err = kafkaadmin.MayHaveOtherTopics(ctx, d.Kafka, planrecord.Sorted(planrecord.NamesOf(d.Ret.Topics)))
@@ -167,6 +187,5 @@ func (d *returnDriver) recordUnfenced(r *meta.Return) {
 		}
 	}
 	record(stillInUse, "they may have worked there since")
-	record(likeFlinks, "their ids look like Flink's, whose transactions must stay open")
 	record(denied, "that needs Kafka 3.0, and Write on their transactional ids")
 }

@@ -25,6 +25,7 @@ type returnDriver struct {
 
 	rehearsed  bool
 	hasFenced  bool         // fenceReplaced has run before the cutover
+	hasUsedUp  bool         // useUpProducerIDs has finished
 	aborted    []string     // transactional ids
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
@@ -53,6 +54,7 @@ func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
 // sessions to end, so it gets more time.
 func Drive(ctx context.Context, op *running.Operation, way Way, here Cluster) {
 	d := &returnDriver{Operation: op, Cluster: here, way: way, began: op.Env.Node.Now()}
+	d.watchLeaders()
 	for d.driveWithinLimit(ctx) {
 		host.Sleep(ctx, halts.RetryPause) // as between any two attempts
 	}
@@ -107,6 +109,8 @@ func (d *returnDriver) attempt(ctx context.Context) error {
 	case restored:
 		return halts.Outdatedf("the metadata was restored from a backup, so this return may have finished since; " +
 			"find out which cluster is the primary before you abort it")
+	case d.Ret.Phase == meta.ReturnDraining && d.Ret.FencedAt == 0: // see cancelCutover
+		return d.reopen(ctx)
 	case !known:
 		return halts.Outdatedf("unknown phase %q", d.Ret.Phase)
 	}
@@ -200,6 +204,14 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 	if open := d.openTwoPhase(ctx); open != nil { // one may have begun during the round
 		d.Progress.Wait(open, true)
 		return nil, nil
+	}
+	if !d.hasUsedUp && d.Ret.HandoverAt == 0 {
+		waiting, err := d.useUpProducerIDs(ctx)
+		d.hasUsedUp = waiting == nil && err == nil
+		if !d.hasUsedUp {
+			d.Progress.Wait(waiting, false)
+			return nil, err
+		}
 	}
 	if !d.hasFenced && !d.Ret.CopyOnly && d.Ret.HandoverAt == 0 {
 		err := d.fenceReplaced(ctx) // the cutover then has only the newest ids left

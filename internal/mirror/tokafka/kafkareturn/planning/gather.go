@@ -324,7 +324,9 @@ func (g *gatherer) describeMirror() {
 		m.Last = &meta.Return{
 			Phase: last.Phase, Prepared: last.Prepared, Force: last.Force, Topics: last.Topics, OldOffsets: last.OldOffsets,
 		}
+		m.Last.OldProducerIDs = last.OldProducerIDs
 	}
+	g.facts.IsUpgrading = g.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest
 	for e := range g.image.Mirrors() {
 		other := e.Record.WithFollower().Return
 		if other.Active() && (other.ClusterID == g.ret.ClusterID || slices.ContainsFunc(g.topics, g.image.IsReturning)) {

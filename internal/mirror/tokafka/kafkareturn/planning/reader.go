@@ -216,6 +216,9 @@ func (r *reader) verification(
 	}
 	present, err := r.kafka.ConfigsAt(ctx, r.view.Controller, off)
 	v.Value = present[source.AllBrokers][writeback.Verification]
+	if err == nil {
+		v.HasOtherProducers, err = r.hasOtherTransactors(ctx)
+	}
 	return v, err
 }
 

@@ -90,7 +90,7 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 	})
 	if security.Users.Unread { // they all count as different
 		changes.Users, changes.Unconfirmed = g.changedUsers(logins{})
-		security.BrokerCandidates, _ = logins{}.brokerCandidates(g.rec.CurrentStay().Users, security.KafkaACLs.Items)
+		security.BrokerCandidates, security.UnlikelyBrokers = logins{}.brokerCandidates(g.rec.CurrentStay().Users, security.KafkaACLs.Items)
 	}
 	if security.Users.Unread && !security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // Kafka has no such requests
 		changes.Users = meta.Users{}

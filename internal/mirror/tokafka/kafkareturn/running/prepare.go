@@ -20,7 +20,7 @@ import (
 // ApplyPause covers the moment between a broker reporting a config and its logs obeying it.
 const ApplyPause = sizefence.ApplyPause
 
-// PrepareKafka gives Kafka its topics, the carried ACLs and the share groups' settings, and ends the phase.
+// PrepareKafka gives Kafka its topics, the first of the carried ACLs and the share groups' settings, and ends the phase.
 func (d *Operation) PrepareKafka(ctx context.Context, prepareTopics func(context.Context) (Change, error)) error {
 	if err := d.completeACLs(ctx); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (d *Operation) PrepareKafka(ctx context.Context, prepareTopics func(context
 		err = aclfence.Remove(ctx, d.Kafka, d.SourceFence())
 	}
 	if err == nil {
-		err = kafkaaccess.ChangeACLs(ctx, d.Kafka, d.Ret.ACLs, nil)
+		err = d.addEarlyACLs(ctx)
 	}
 	if err == nil {
 		err = kafkaaccess.SetGroupSettings(ctx, d.Kafka, d.Ret.GroupSettings, false)
@@ -91,5 +91,18 @@ func (d *Operation) completeACLs(ctx context.Context) error {
 	if err != nil || !slices.ContainsFunc(d.Ret.ACLs, func(b acl.Binding) bool { return present[b] }) {
 		return err
 	}
-	return kafkaaccess.ChangeACLs(ctx, d.Kafka, d.Ret.ACLs, nil)
+	return d.addEarlyACLs(ctx)
+}
+
+// addEarlyACLs adds the carried ACLs that do not wait for the cutover.
+func (d *Operation) addEarlyACLs(ctx context.Context) error {
+	late, err := kafkaaccess.LateGrants(ctx, d.Kafka, d.Ret.ACLs)
+	if err != nil {
+		return err
+	}
+	early := slices.DeleteFunc(slices.Clone(d.Ret.ACLs), func(b acl.Binding) bool {
+		_, isLate := slices.BinarySearchFunc(late, b, acl.Compare)
+		return isLate
+	})
+	return kafkaaccess.ChangeACLs(ctx, d.Kafka, early, nil)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAnInterruptedAttemptsACLsAreCompletedFirst(t *testing.T) {
-	denial, grant := mirrortest.ACL("t", "User:app", acl.Write, acl.Deny), mirrortest.ACL("t", "User:mover", acl.All, acl.Allow)
+	denial, grant := mirrortest.ACL("t", "User:app", acl.Write, acl.Deny), mirrortest.ACL("t", "User:ANONYMOUS", acl.All, acl.Allow)
 	for want, added := range map[int][]acl.Binding{0: nil, 2: {denial}} {
 		env, rec, kafka := mirrortest.CarryingACLs(t)
 		d := &Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka}

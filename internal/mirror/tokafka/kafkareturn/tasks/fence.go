@@ -22,7 +22,8 @@ func IsFenced(rec *meta.PartitionRecord, ret *meta.Return) bool {
 // record, so none can follow a decision to the contrary.
 func setFences(ctx context.Context, env *host.Env, e *meta.Mirror, parts []Part, fence bool) error {
 	ret, image := e.Record.Return, env.Node.Image()
-	if draining := ret.Phase == meta.ReturnDraining && ret.Halted == ""; fence != draining || ret.Committed() {
+	isDraining := ret.Phase == meta.ReturnDraining && ret.Halted == "" && ret.FencedAt > 0
+	if fence != isDraining || ret.Committed() {
 		return errors.New("the return has moved on")
 	}
 	var changes []*host.Awaited

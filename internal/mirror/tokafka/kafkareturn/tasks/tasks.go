@@ -162,7 +162,6 @@ type Report struct {
 	// Unpreparable are the consumers for which it can do nothing more.
 	Unpreparable     []clients.Client `json:",omitempty"`
 	TransactionalIDs []string         `json:",omitempty"`
-	FlinkIDs         []string         `json:",omitempty"`
 	// Members counts the members of moving groups by client, and Fetchers the most connections on which it fetches from one broker.
 	Members, Fetchers map[string]int `json:",omitempty"`
 	// VaultRoom is by broker, for vaults with a limit.
@@ -289,7 +288,6 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
 			all.Unpreparable = append(all.Unpreparable, r.Unpreparable...)
 			all.TransactionalIDs = append(all.TransactionalIDs, r.TransactionalIDs...)
-			all.FlinkIDs = append(all.FlinkIDs, r.FlinkIDs...)
 			for client, n := range r.Members {
 				all.Members[client] += n
 			}

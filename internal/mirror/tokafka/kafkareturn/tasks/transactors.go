@@ -7,18 +7,19 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
 )
 
 // transactorsHere runs the task Transactors. It lists the transactional ids that this node coordinates and that have been used
-// since t.Since, except the ids of two-phase producers. Those that only look like Flink's are listed apart.
-func transactorsHere(ctx context.Context, coordinator *transactions.Coordinator, t *Task) (ids, likeFlinks []string, err error) {
+// since t.Since, except those of two-phase producers. An id like Flink's is one of those only until an instance starts here.
+func transactorsHere(ctx context.Context, coordinator *transactions.Coordinator, t *Task) (ids []string, err error) {
 	policy, err := t.TwoPhase.Compile()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	all, code := coordinator.List(ctx, transaction.Filter{OpenFor: -1})
 	if code != errcode.None {
-		return nil, nil, code
+		return nil, code
 	}
 	for _, l := range all {
 		reason := policy.ByUse(l.ID, l.Reused)
@@ -26,16 +27,16 @@ func transactorsHere(ctx context.Context, coordinator *transactions.Coordinator,
 			continue
 		}
 		described, code := coordinator.Describe(ctx, l.ID)
+		isKafkasInstance := described.Origin.Generation != "" && described.Origin.ProducerID != types.NoProducer
 		switch {
 		case code == errcode.TransactionalIDNotFound: // it has just expired
 		case code != errcode.None:
-			return nil, nil, code
+			return nil, code
 		case described.UpdatedAt < t.Since:
-		case reason == adoption.Flink:
-			likeFlinks = append(likeFlinks, l.ID)
+		case reason == adoption.Flink && isKafkasInstance: // its job may still have to commit at Kafka
 		default:
 			ids = append(ids, l.ID)
 		}
 	}
-	return ids, likeFlinks, nil
+	return ids, nil
 }

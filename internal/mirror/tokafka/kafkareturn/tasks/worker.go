@@ -186,8 +186,8 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 		return nil
 	}
 	if j.Kind == Transactors {
-		ids, likeFlinks, err := transactorsHere(ctx, w.env.Transactions, j.Task)
-		j.update(func(r *Report) { r.TransactionalIDs, r.FlinkIDs = ids, likeFlinks })
+		ids, err := transactorsHere(ctx, w.env.Transactions, j.Task)
+		j.update(func(r *Report) { r.TransactionalIDs = ids })
 		return err
 	}
 	if j.Kind == Groups {
