@@ -30,3 +30,20 @@ func TestAFollowerLosesAnACLThatItAlreadyHad(t *testing.T) {
 		t.Errorf("the amendment is %+v", got)
 	}
 }
+
+func TestOnlyARevocationTakesAnACLFromAFollower(t *testing.T) {
+	grant := func(principal string) acl.Binding {
+		return acl.Binding{Resource: acl.Topic, Permission: acl.Allow, Principal: principal}
+	}
+	excluded, kept, revoked, admins := grant("User:excluded"), grant("User:kept"), grant("User:revoked"), grant("User:admin")
+	earlier := []acl.Binding{excluded, kept, revoked}
+	security := Security{ACLs: []ACL{{Binding: admins}, {Binding: kept}}}
+	security.KafkaACLs.Items = []ACL{{Binding: admins}, {Binding: excluded, IsExcluded: true}, {Binding: kept}, {Binding: revoked}}
+	if got := SharedACLs(security, admins.Principal, earlier); !slices.Equal(got, []acl.Binding{excluded, kept}) {
+		t.Errorf("the shared ACLs are %v", got)
+	}
+	security.KafkaACLs = Listing[ACL]{Unread: true}
+	if got := SharedACLs(security, admins.Principal, earlier); !slices.Equal(got, earlier) {
+		t.Errorf("without Kafka's list, the shared ACLs are %v", got)
+	}
+}

@@ -276,11 +276,22 @@ func differentTopics(p *Planning) []returnapi.Difference {
 	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
 }
 
-// SharedACLs returns the mirrored ACLs that Kafka has without a return, sorted. It leaves out those that its brokers may need.
-func SharedACLs(security Security) (shared []acl.Binding) {
-	present := bindings(security.KafkaACLs.Items)
+// SharedACLs returns the mirrored ACLs that Kafka has without a return, sorted. It leaves out those that its brokers or the
+// return's user may need. An earlier one leaves the list, and is then deleted at Kafka, only if the source has revoked it.
+func SharedACLs(security Security, user string, earlier []acl.Binding) (shared []acl.Binding) {
+	if security.KafkaACLs.Unread {
+		return earlier
+	}
+	here, wasShared := map[acl.Binding]bool{}, map[acl.Binding]bool{}
 	for _, a := range security.ACLs {
-		if present[a.Binding] && !a.IsExcluded && !a.IsForeign && !outcome.RemovesBrokerGrant([]acl.Binding{a.Binding}) {
+		here[a.Binding] = !a.IsForeign
+	}
+	for _, b := range earlier {
+		wasShared[b] = true
+	}
+	for _, a := range security.KafkaACLs.Items {
+		mayBeNeeded := a.Permission == acl.Allow && a.Principal == user || outcome.RemovesBrokerGrant([]acl.Binding{a.Binding})
+		if a.IsExcluded && wasShared[a.Binding] || !a.IsExcluded && here[a.Binding] && !mayBeNeeded {
 			shared = append(shared, a.Binding)
 		}
 	}

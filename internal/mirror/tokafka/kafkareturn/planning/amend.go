@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -26,7 +27,11 @@ func (g *gatherer) stamp(result returnplan.Result) {
 		NoCarry: r.NoCarry, ReplicationFactor: r.ReplicationFactor, Brokers: g.facts.Kafka.Brokers,
 	}
 	if ret.IsFollower {
-		ret.Following.SharedACLs = returnplan.SharedACLs(g.facts.Security)
+		var earlier []acl.Binding
+		if g.ret.Following != nil {
+			earlier = g.ret.Following.SharedACLs
+		}
+		ret.Following.SharedACLs = returnplan.SharedACLs(g.facts.Security, g.facts.Kafka.User.Principal, earlier)
 	}
 	following.Stamp(ret, g.image, g.rec)
 	for i, t := range ret.Topics {
