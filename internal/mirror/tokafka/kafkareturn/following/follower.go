@@ -29,13 +29,16 @@ func Followable(image *meta.Image, rec *meta.MirrorRecord) []string {
 
 // logsBasis changes whenever a partition loses or gains records in a way that leader epochs do not show, so that a follower's
 // copy may no longer be a prefix of its log. The promotion that ends the mirroring is no such change (R40).
-func logsBasis(topic *meta.Topic, rec *meta.PartitionRecord) string {
+func logsBasis(image *meta.Image, topic *meta.Topic, rec *meta.PartitionRecord) string {
 	if rec == nil || rec.Mirror == nil {
 		return ""
 	}
 	timelines, promotions := rec.Timelines, len(rec.Promotions)
 	if !rec.IsMirror() && promotions > 0 {
 		timelines, promotions = timelines[:len(timelines)-1], promotions-1
+	}
+	if first, _ := image.Partition(topic.ID, 0); len(timelines) == 0 && first != nil && len(first.Timelines) > 0 {
+		timelines = first.Timelines[:1] // a new partition gets its topic's root once the source has a leader for it
 	}
 	h := sha256.New()
 	fmt.Fprintln(h, topic.CreateRevision, rec.Mirror.Rewrites, promotions, timelines)
@@ -45,7 +48,7 @@ func logsBasis(topic *meta.Topic, rec *meta.PartitionRecord) string {
 // isRewritten reports whether a follower's topic must be copied afresh.
 func isRewritten(image *meta.Image, local *meta.Topic, t *meta.ReturnTopic) bool {
 	for n, p := range t.Partitions {
-		if rec, _ := image.Partition(t.ID, int32(n)); rec != nil && logsBasis(local, rec) != p.Logs {
+		if rec, _ := image.Partition(t.ID, int32(n)); rec != nil && logsBasis(image, local, rec) != p.Logs {
 			return true
 		}
 	}
@@ -56,7 +59,7 @@ func isRewritten(image *meta.Image, local *meta.Topic, t *meta.ReturnTopic) bool
 func stampLogs(image *meta.Image, local *meta.Topic, t *meta.ReturnTopic) {
 	for n := range t.Partitions {
 		rec, _ := image.Partition(t.ID, int32(n))
-		t.Partitions[n].Logs = logsBasis(local, rec)
+		t.Partitions[n].Logs = logsBasis(image, local, rec)
 	}
 }
 
