@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -152,8 +153,9 @@ func (tg *targets) finalConfigs(
 	maps.DeleteFunc(wanted, func(key, _ string) bool {
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
 	})
+	isCopy := t.Promotions > 0 || tg.facts.Early || host.IsMirrored(tg.image, tg.rec.Name, t.Name)
 	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
-		if t.Promotions == 0 && !tg.facts.Early || !policy.IsStandbyLimit(key, local.Record) {
+		if !isCopy || !policy.IsStandbyLimit(key, local.Record) {
 			continue
 		}
 		stays = append(stays, key)
