@@ -41,8 +41,14 @@ type feed struct {
 	obstacle takeover.Obstacle
 	// follows is that of the order. start is then always the standby's.
 	follows bool
-	// divergedAt is when the standby has first rejected a window since it last accepted one.
+	// diverged is the last log end that the standby has rejected, and divergedAt is when it first did.
+	diverged   logEnd
 	divergedAt time.Time
+}
+
+type logEnd struct {
+	offset types.Offset
+	epoch  types.LeaderEpoch
 }
 
 // position is a replica's last fetch.
@@ -77,9 +83,9 @@ func (f *feed) check(at *position) {
 }
 
 // awaitsOrders notes a divergence, and reports whether orders may still come that truncate the replicas or replace the topic.
-func (f *feed) awaitsOrders(now time.Time) bool {
-	if f.divergedAt.IsZero() {
-		f.divergedAt = now
+func (f *feed) awaitsOrders(end logEnd, now time.Time) bool {
+	if f.divergedAt.IsZero() || f.diverged != end {
+		f.diverged, f.divergedAt = end, now
 	}
 	return now.Sub(f.divergedAt) < ordersLife
 }
@@ -257,7 +263,7 @@ func (r *reader) take(response *source.FetchAnswer) (outOfRange []source.OffsetQ
 		f, w, err := &p.feed, p.feed.window, got.Err
 		f.obstacle = takeover.Obstacle{}
 		switch {
-		case got.Diverging != nil && f.follows && f.awaitsOrders(time.Now()):
+		case got.Diverging != nil && f.follows && f.awaitsOrders(logEnd{got.Asked.Offset, got.Asked.LastEpoch}, time.Now()):
 			f.forget()
 			err = errors.New("the log has been truncated")
 		case got.Diverging != nil:
@@ -272,7 +278,7 @@ func (r *reader) take(response *source.FetchAnswer) (outOfRange []source.OffsetQ
 			w.isAccepted, w.log.HighWatermark = true, max(w.log.HighWatermark, got.HighWatermark)
 			err = w.extend(got.Records)
 			if f.follows {
-				f.start, f.divergedAt = max(f.start, got.LogStart), time.Time{}
+				f.start = max(f.start, got.LogStart)
 			}
 		}
 		if err != nil {
