@@ -52,10 +52,12 @@ func (s *Service) retry(ctx context.Context, step func() error) error {
 // accept can reject the failover before any topic changes.
 func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact) error) ([]note.Note, error) {
 	if e, exists := s.Env.Node.Image().Mirror(scope.Mirror); exists && endsReturn(e.Record, scope) { // that cannot be undone either
-		if _, impact, _, err := s.Preview(ctx, scope); err == nil && len(impact.Pending) > 0 {
-			if err := accept(impact); err != nil {
-				return nil, err
-			}
+		_, impact, _, err := s.Preview(ctx, scope)
+		if err == nil && len(impact.Pending) > 0 {
+			err = accept(impact)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	notes, err := s.endReturn(ctx, scope)
@@ -233,13 +235,17 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	if len(late)+len(begun) > 0 {
 		listed = s.selected(Scope{Mirror: scope.Mirror}, isPending)
 	}
+	isUnlisted := func(c *meta.CutoverCopy) bool { return stored.topics[c.Plan.Name] == nil }
 	_ = s.retry(ctx, func() error { // likewise
 		stored = s.list(ctx, scope.Mirror, listed)
-		if len(where(late, stored.isComplete)) < len(late) {
+		if len(where(late, stored.isComplete)) < len(late) || slices.ContainsFunc(begun, isUnlisted) {
 			return stored.fault
 		}
 		return nil
 	})
+	if missing := where(begun, isUnlisted); len(missing) > 0 { // all their groups would count as new
+		return d, errors.Join(fmt.Errorf("no running node has all partitions of %s", phrase.Names(namesOf(missing))), stored.fault)
+	}
 	d.back = where(late, stored.isComplete)
 	d.unavailable = where(late, func(c *meta.CutoverCopy) bool { return !stored.isComplete(c) })
 	d.unavailable = append(d.unavailable, v.having(held, unknown)...)
