@@ -172,6 +172,17 @@ func (w Writer) AllTransactors(ctx context.Context) ([]Transactor, error) {
 	return slices.Concat(lists...), err
 }
 
+// AbortTransactor aborts the described transaction and raises its epoch, as its timeout would. That is the first half
+// of an InitProducerId. Repeating the request would complete it, and so replace the producer with another instance.
+func (w Writer) AbortTransactor(ctx context.Context, t *Transactor) error {
+	resp, err := sendWrite[*kmsg.InitProducerIDResponse](ctx, w, t.Coordinator, &kmsg.InitProducerIDRequest{
+		TransactionalID: &t.Name, TransactionTimeoutMillis: int32(t.TimeoutMs), ProducerID: int64(t.ID), ProducerEpoch: t.Epoch})
+	if err != nil || Code(resp.ErrorCode) == errcode.ConcurrentTransactions {
+		return err
+	}
+	return Rejection("InitProducerId", Code(resp.ErrorCode), nil)
+}
+
 // BeginTransaction adds a partition to t's transaction.
 func (w Writer) BeginTransaction(ctx context.Context, t *Transactor, tp types.TopicPartition) error {
 	resp, err := sendWrite[*kmsg.AddPartitionsToTxnResponse](ctx, w, t.Coordinator, &kmsg.AddPartitionsToTxnRequest{TransactionalID: t.Name,

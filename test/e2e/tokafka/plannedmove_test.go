@@ -139,7 +139,7 @@ func TestASwitchoverReportsALossOnlyIfKafkaHasMoreThanAborts(t *testing.T) {
 		t.Run(late, func(t *testing.T) {
 			inBubble(t, withHook(t), func(t *testing.T, p *pair) {
 				p.mirrorSmallTopics("orders")
-				end := p.kafka.transact("orders", "open")
+				end := p.kafka.transact("orders", "sink-0-0") // Flink's stays open
 				p.awaitMirrored("orders")
 				var wasLate atomic.Bool
 				afterPromotion := func() {

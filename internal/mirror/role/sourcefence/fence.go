@@ -20,8 +20,8 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// dial connects to a mirror's source with the given properties, or else the mirror's.
-func dial(env *host.Env, rec *meta.MirrorRecord, props map[string]string) (source.Writer, error) {
+// Dial connects to a mirror's source with the given properties, or else the mirror's.
+func Dial(env *host.Env, rec *meta.MirrorRecord, props map[string]string) (source.Writer, error) {
 	if err := env.CheckProperties(props); err != nil {
 		return source.Writer{}, err
 	}
@@ -54,7 +54,7 @@ func Plan(
 		return f, err
 	}
 	// A switchover relies on the fence at once. One that is kept after a failover has to do with the brokers that are left.
-	admin, err := dial(env, rec, props)
+	admin, err := Dial(env, rec, props)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func plan(
 	if kind == SizeLimit && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
 		return nil, errors.New("this cluster cannot store the topics' earlier settings until you run `tidemark cluster upgrade`")
 	}
-	admin, err := dial(env, rec, props)
+	admin, err := Dial(env, rec, props)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func Set(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, f *meta.Sou
 }
 
 func applyAs(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string, f *meta.SourceFence) error {
-	admin, err := dial(env, rec, props)
+	admin, err := Dial(env, rec, props)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func applyAs(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props m
 	if err := sizefence.Apply(ctx, admin, f.Limited); err != nil {
 		return err
 	}
-	reader, err := dial(env, rec, nil)
+	reader, err := Dial(env, rec, nil)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func awaitOwnWrites(ctx context.Context, env *host.Env, mirror string) error {
 }
 
 func lift(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string) error {
-	admin, err := dial(env, rec, props)
+	admin, err := Dial(env, rec, props)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func RemoveAfterRollback(ctx context.Context, env *host.Env, name string, topics
 	if part == nil || !part.Kept {
 		return nil
 	}
-	admin, err := dial(env, e.Record, nil)
+	admin, err := Dial(env, e.Record, nil)
 	if err != nil {
 		return err
 	}

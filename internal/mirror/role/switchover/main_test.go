@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/route"
+	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/mirrortest"
 )
@@ -14,5 +15,7 @@ func TestMain(m *testing.M) { await.NoLeaks(m) }
 
 func newTestSwitchover(t *testing.T, o host.Options) *Service {
 	env := mirrortest.NewEnv(t, o)
-	return New(Deps{Env: env, Peers: peer.NewRouter(env), Ended: func() {}, Routes: route.New(route.Deps{Node: env.Node})})
+	peers := peer.NewRouter(env)
+	return New(Deps{Env: env, Peers: peers, Ended: func() {}, Routes: route.New(route.Deps{Node: env.Node}),
+		OpenTransactions: opentxns.New(opentxns.Deps{Node: env.Node, Peers: peers})})
 }

@@ -91,9 +91,9 @@ type transactionLister interface {
 	Transactions(ctx context.Context, broker types.BrokerID, states ...string) (map[types.ProducerID]string, error)
 }
 
-// findStranded lists the transactions that the cut has left undecided at Kafka. Their producers can
-// no longer commit them, so the promotion may abort them. A transaction that the coordinators do
-// not show may be committed already and must be waited for, as must any commit in progress.
+// findStranded lists the transactions that may stay undecided at Kafka after the cut, because the promotion aborts
+// none of their records. A transaction that the coordinators do not show may be committed already and must be
+// waited for, as must any commit in progress.
 func (s *sides) findStranded(ctx context.Context) {
 	s.stranded = nil
 	lister, ok := s.link.Client.(transactionLister)
@@ -120,7 +120,9 @@ func (s *sides) findStranded(ctx context.Context) {
 			stranded[id] = true
 		}
 	}
-	s.stranded = stranded
+	if len(stranded) > 0 && s.abortRepeatable(ctx, stranded) {
+		s.stranded = stranded
+	}
 }
 
 // stillStranded fails if a transaction that is open here may have been decided at Kafka since the
@@ -153,5 +155,6 @@ func (s *sides) strandedWords() []string {
 	if len(s.stranded) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%d transactions were open when the addresses were cut. The source aborts them at their timeout, unless a producer that bypasses the addresses commits one first, and `tidemark mirror transactions %s` shows whether they were kept or aborted here.", len(s.stranded), s.name)}
+	return []string{fmt.Sprintf("%d transactions were open when the addresses were cut, and stay open at the source until their timeout. "+
+		"`tidemark mirror transactions %s` lists those that have records here.", len(s.stranded), s.name)}
 }

@@ -229,6 +229,8 @@ type sides struct {
 	groupsInUse []string
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
+	// abortErr is why Kafka has not aborted the others at the last attempt.
+	abortErr error
 	// fence is nil for a Tidemark source, and with noFence.
 	fence *meta.SourceFence
 	// hasSetFence is set once Kafka may have got it.
@@ -563,8 +565,12 @@ func (s *sides) unstill(earlier, ends map[types.TopicPartition]types.Offset) err
 	}
 	if slices.ContainsFunc(s.list, func(p switched) bool { return len(s.awaited(have[p.tp].open)) > 0 }) {
 		why += ", including transactional ones: an open transaction ends after transaction.timeout.ms, or with kafka-transactions abort there"
-		if s.isCut() {
-			why += "; with Describe on the transactional ids, the mirror's user can confirm that it is undecided and need not wait"
+		if s.isCut() && !s.hasACLFence() {
+			why += "; the switchover aborts it itself if the mirror's user has Read on __transaction_state and Describe on the " +
+				"transactional ids, and the user of --admin-config has Write on them"
+		}
+		if s.abortErr != nil {
+			why += ": " + s.abortErr.Error()
 		}
 	}
 	return fmt.Errorf("the source's end offsets are still advancing, or the mirror has not reached them, after %s: %s (%s)", s.timeout, why, behind)

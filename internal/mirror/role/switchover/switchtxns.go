@@ -96,11 +96,16 @@ func (s *sides) endTransactions(ctx context.Context) error {
 func (s *sides) findRepeatable(ctx context.Context) (ids []string, err error) {
 	list, err := s.svc.deps.OpenTransactions.List(ctx, opentxns.Scope{Mirror: s.name})
 	for _, t := range list.Transactions {
-		if reason := adoption.Reason(t.Reason); reason == adoption.Repeatable || reason == adoption.CommitsOffsets {
+		if isRepeatable(t) {
 			ids = append(ids, t.TransactionalID)
 		}
 	}
 	return ids, err
+}
+
+func isRepeatable(t status.OpenTransaction) bool {
+	reason := adoption.Reason(t.Reason)
+	return reason == adoption.Repeatable || reason == adoption.CommitsOffsets
 }
 
 // checkTwoPhaseForReverse rejects a switchover that would strand a two-phase transaction at a source that is to become a
@@ -156,8 +161,9 @@ func (s *sides) openAsKnown(ctx context.Context) []note.Note {
 		head += "any still open when the source is fenced are aborted, except those of two-phase producers such as Flink."
 	case s.tidemark:
 		head += "any still open when the source is fenced are aborted. The switchover waits for those of two-phase producers such as Flink."
-	case s.willCut():
-		head += "the switchover does not wait for those still open at the cut, if the mirror's user may describe their transactional ids."
+	case s.willCut() && !s.hasACLFence():
+		head += "any still open at the cut are aborted at Kafka, except those of two-phase producers such as Flink. " +
+			"Without Describe and Write on their transactional ids, the switchover waits until they time out."
 	default:
 		return kind.For(head + "the switchover waits until these end or time out.")
 	}

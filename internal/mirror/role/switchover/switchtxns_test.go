@@ -40,6 +40,8 @@ func newScript(t *testing.T) (*scriptedSource, *sides) {
 	t.Helper()
 	n := mirrortest.NewNode(t, 1)
 	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	created := meta.MirrorRecord{Name: "m", Bootstrap: []string{"h:1"}, Want: meta.WantCreated} // so it lists no open transaction
+	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Mirror("m"), created.Encode())
 	src := &scriptedSource{answers: map[string][]any{}}
 	src.topic = source.Topic{Name: "t", ID: mirrortest.TopicID, Partitions: []source.Partition{{Leader: 7, LeaderEpoch: 3}}}
 	m := newTestSwitchover(t, host.Options{Node: n})
