@@ -83,6 +83,8 @@ type Mirror struct {
 	Limited []string `json:",omitempty"`
 	// Unfenced are the topics that the old cluster of a migration still accepts writes to.
 	Unfenced []string `json:",omitempty"`
+	// Uncommitted are those in which it has an open transaction after a failover.
+	Uncommitted []string `json:",omitempty"`
 	// OffsetsAreConsistent is set if a consistent failover has covered the groups' offsets.
 	OffsetsAreConsistent bool
 	// StillMirrored are the topics that have not been failed over.

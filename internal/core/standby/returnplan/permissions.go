@@ -191,6 +191,10 @@ func checkMirror(p *Planning, c carried) {
 			d.Notes.Add(Blocker("old-unfenced", "The old cluster still accepts writes, which nothing would copy, to %s. "+
 				"Run `tidemark mirror fence %s`, or stop its producers yourself and add --no-fence.", phrase.Names(m.Unfenced), m.Name))
 		}
+		if len(m.Uncommitted) > 0 {
+			d.Notes.Add(Blocker("old-transactions", "The old cluster can still commit a transaction in %s, despite its fence. "+
+				"Wait until that has timed out, or abort it with kafka-transactions.sh.", phrase.Names(m.Uncommitted)))
+		}
 		if len(m.Limited) > 0 {
 			d.Notes.Add(Warning("old-fence", "The old cluster stays fenced, and `mirror unfence` cannot change that after this "+
 				"return. The result says how to remove the fence by hand."))

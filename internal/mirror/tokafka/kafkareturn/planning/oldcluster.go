@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/following"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/protocol/source"
 )
 
@@ -42,6 +43,9 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 		at := present[name]
 		return at.Code == source.CodeUnknownTopicOrPartition || sizefence.IsIntact(at) || planrecord.Has(f.Mirror.Fenced, name)
 	})
+	if rec.SwitchedOver != rec.StartID && len(f.Mirror.Unfenced) == 0 { // a switchover has ended them, or kept them open here
+		f.Mirror.Uncommitted = withOpenTransactions(ctx, old, g.topics)
+	}
 	return ctx.Err()
 }
 
@@ -55,12 +59,27 @@ func (svc *Service) CheckOldFenced(ctx context.Context, rec *meta.MirrorRecord, 
 	g := &gatherer{reader: reader, request: r}
 	g.topics, g.facts.Kafka.ClusterID = following.Followable(g.image, rec), rec.Return.ClusterID
 	g.describeMirror()
-	if err := findUnfenced(ctx, g); err != nil || len(g.facts.Mirror.Unfenced) == 0 {
+	err = findUnfenced(ctx, g)
+	if open := g.facts.Mirror.Uncommitted; err == nil && len(open) > 0 {
+		return fmt.Errorf("mirror %s: the old cluster can still commit a transaction in %s: %w; "+
+			"wait until that has timed out, or abort it with kafka-transactions.sh", rec.Name, phrase.Names(open), status.ErrState)
+	}
+	if err != nil || len(g.facts.Mirror.Unfenced) == 0 {
 		return err
 	}
 	return fmt.Errorf("mirror %s: the old cluster still accepts writes to %s, which nothing would copy: %w; "+
 		"run `tidemark mirror fence %[1]s`, or stop its producers yourself and pass --no-fence",
 		rec.Name, phrase.Names(g.facts.Mirror.Unfenced), status.ErrState)
+}
+
+// withOpenTransactions returns nothing if the topics cannot be read, which SaveOldTail then reports.
+func withOpenTransactions(ctx context.Context, old source.Writer, topics []string) []string {
+	view, err := kafkastate.ReadView(ctx, old, topics)
+	if err != nil {
+		return nil
+	}
+	_, open, _ := view.SpansAndOpen(ctx, old, topics)
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !open[name] })
 }
 
 func hasFencedItself(rec *meta.MirrorRecord) bool {
