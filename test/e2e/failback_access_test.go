@@ -120,7 +120,16 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 			if strings.Contains(preview, "are removed here") == c.isPartial {
 				t.Errorf("the preview: %s", preview)
 			}
-			result, _ := operate(t, a).run("mirror", "failback", "m", "--yes")
+			failBack := []string{"mirror", "failback", "m", "--yes"}
+			if c.isPartial {
+				_, said, code := operate(t, a).try(failBack...)
+				if code != 1 || !strings.Contains(said, "User:kept") || !a.RecordOf("orders", 0).Writable {
+					t.Fatalf("a failback that keeps a revoked grant exits %d: %s", code, said)
+				}
+				requireText(t, preview, "--accept kept-rights")
+				failBack = append(failBack, "--accept", "kept-rights")
+			}
+			result, _ := operate(t, a).run(failBack...)
 			if c.isPartial {
 				requireText(t, result, "keeps its SCRAM users")
 				harness.Eventually(t, "the grant on the topic is gone", func() bool { return !a.Image().ACLs().Has(revoked) })
@@ -153,7 +162,8 @@ func TestATopicWhoseFailbackIsAbandonedKeepsItsGrants(t *testing.T) {
 	t.Parallel()
 	options := []harness.Option{
 		harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS"),
-		harness.WithSetting("mirror.acl.sync.ms", "10"),
+		harness.WithSetting("mirror.acl.sync.ms", "10"), harness.WithSetting("mirror.scram.sync.ms", "10"),
+		harness.WithSetting("mirror.config.sync.ms", "100"),
 	}
 	a, cluster := startSideWith(t, "A", 3, options...)
 	b, _ := startSideWith(t, "B", 1, options...)
@@ -169,6 +179,8 @@ func TestATopicWhoseFailbackIsAbandonedKeepsItsGrants(t *testing.T) {
 	b.any().Produce(t, "copied", 0, "b")
 	ofTopic, ofGroup := allowed("app", acl.Read, acl.Topic, backTopic), allowed("app", acl.Read, acl.Group, "app")
 	grant(t, leader, ofTopic, ofGroup)
+	setClientQuota(t, leader, "app", "consumer_byte_rate", 1000)
+	setPassword(t, leader, "app", "secret")
 	awaitSync := func(user string) {
 		added := allowed(user, acl.Read, acl.Topic, "copied")
 		grant(t, b.any(), added)
@@ -189,8 +201,53 @@ func TestATopicWhoseFailbackIsAbandonedKeepsItsGrants(t *testing.T) {
 	_, err := leader.Mirrors().Abandon(harness.Context(t), "m", []string{backTopic})
 	must.NoError(t, err)
 	awaitSync("after")
-	if !leader.Image().ACLs().Has(ofTopic) {
-		t.Error("the grant on the writable topic is gone")
+	for _, kind := range []string{"1 ACL", "1 quota", "2 SCRAM credentials"} {
+		awaitNote(t, leader, verdict.Fail, "the source lacks "+kind)
+	}
+	quota := func() string {
+		return leader.Image().ConfigsOf(meta.Entity{Client: meta.Named("app")})["consumer_byte_rate"]
+	}
+	if acls := leader.Image().ACLs(); !acls.Has(ofTopic) || !acls.Has(ofGroup) || quota() == "" || credentialsOf(leader, "app") == 0 {
+		t.Error("a right that the writable topic needs is gone")
+	}
+	operate(t, leader).run("mirror", "accept-removals", "m", "--yes")
+	if acls := leader.Image().ACLs(); !acls.Has(ofTopic) || acls.Has(ofGroup) || quota() != "" || credentialsOf(leader, "app") > 0 {
+		t.Error("the accepted removals are not those of the rights that name no topic")
+	}
+	later := allowed("later", acl.Read, acl.Group, "later")
+	grant(t, b.any(), later)
+	harness.Eventually(t, "a new grant is copied", func() bool { return leader.Image().ACLs().Has(later) })
+	deleteACLs(t, b.any(), later)
+	harness.Eventually(t, "its revocation is not held", func() bool { return !leader.Image().ACLs().Has(later) })
+}
+
+func TestAnAbandonedFailbackRestoresTheGroupsOffsets(t *testing.T) {
+	t.Parallel()
+	a, cluster := startSideWith(t, "A", 3, fewOffsets)
+	b, _ := startSideWith(t, "B", 1, fewOffsets)
+	cluster.CreateTopic(t, backTopic, []types.BrokerID{1, 2, 3}, map[string]string{"min.insync.replicas": "3"})
+	a.write(t, 1, "first", 3)
+	leader := a.nodes[1]
+	commit(t, leader.Admin(t), "behind", backTopic, 1)
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
+	awaitCopy(t, a, b, 1)
+	b.pauseMirror(t)
+	a.write(t, 1, "own", 2)
+	commit(t, leader.Admin(t), "ahead", backTopic, 5)
+	b.failOver(t, 1)
+	commit(t, b.any().Admin(t), "behind", backTopic, 2)
+	a.nodes[3].Stop(t) // the failback waits for a third replica
+	cluster.AwaitISR(t, backTopic, 1, 2)
+	must.NoError(t, leader.Mirrors().Create(t.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: b.addresses()}))
+	operate(t, leader).run("mirror", "failback", "m", "--yes")
+	awaitGroupAt(t, leader, "ahead", backTopic, 3)
+	loweredAt := leader.Now()
+	harness.Eventually(t, "the groups have been read", func() bool { return syncOf(describe(t, leader), "groups").LastSuccess > loweredAt })
+	operate(t, leader).run("mirror", "abandon", "m", "--yes")
+	for group, want := range map[string]int64{"ahead": 5, "behind": 1} {
+		if got := committed(t, leader.Admin(t), group, backTopic, 0); got != want {
+			t.Errorf("the group %s is at %d, want %d", group, got, want)
+		}
 	}
 }
 

@@ -95,6 +95,7 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
 	fields["renumbered"] = large(&r.Renumbered)
 	fields["cutoverCopies"] = large(&r.CutoverCopies)
+	fields["loweredOffsets"] = large(&r.LoweredOffsets)
 	fields["stay"] = large(&r.Stay)
 	fields["truncated"] = large(&r.Truncated)
 	addFence := func(path string, fence **SourceFence) {

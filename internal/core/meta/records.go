@@ -279,6 +279,10 @@ type MirrorRecord struct {
 	NotSwitched *NotSwitched `json:"notSwitched,omitempty"`
 	// FailedBack is set once a failback has made topics that were written here mirrors.
 	FailedBack bool `json:"failedBack,omitempty"`
+	// TookRights is set if the newest failback has made all of this cluster's rights follow the source.
+	TookRights bool `json:"tookRights,omitempty" level:"14"`
+	// LoweredOffsets has the offsets beyond a failback's truncation, by topic, partition and group. An abandon restores them.
+	LoweredOffsets LoweredOffsets `json:"loweredOffsets,omitempty" level:"14"`
 	// Route is nil until the route hook has been asked to run.
 	Route *Route `json:"route,omitempty"`
 	// Purges has the newest purge of each topic's history.
@@ -289,6 +293,17 @@ type MirrorRecord struct {
 	HoldEndedAt types.Millis `json:"holdEndedAt,omitempty"`
 	// Parts has the digests of the parts of each field that is stored separately. It is nil in an image.
 	Parts map[string][]string `json:"parts,omitempty"`
+}
+
+// LoweredOffsets are committed offsets by topic, partition and group.
+type LoweredOffsets map[string]map[int32]map[string]types.Offset
+
+// Set stores the offsets of one partition.
+func (l LoweredOffsets) Set(tp types.TopicPartition, byGroup map[string]types.Offset) {
+	if l[tp.Topic] == nil {
+		l[tp.Topic] = map[int32]map[string]types.Offset{}
+	}
+	l[tp.Topic][tp.Partition] = byGroup
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no

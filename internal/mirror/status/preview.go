@@ -29,6 +29,8 @@ type Preview struct {
 	Leaderless []string `json:"leaderless,omitempty"`
 	// LeaderlessTopics are the topics of those partitions.
 	LeaderlessTopics []string `json:"-"`
+	// KeptRights names the grants and users that would stay in force although the source may have revoked them.
+	KeptRights []string `json:"keptRights,omitempty"`
 	// Message says it in words, line by line.
 	Message []string `json:"message,omitempty"`
 	// Findings rank what the messages say.
@@ -108,11 +110,16 @@ const (
 	PointNone      PointChoice = "false"
 )
 
+// KeptRights is the name under which a failback accepts Preview.KeptRights.
+const KeptRights = "kept-rights"
+
 // FailbackRequest makes topics that exist here mirrors of another cluster.
 type FailbackRequest struct {
 	PreviewRequest
 	// Plan is the preview's. It may be left out where nothing would be cut.
 	Plan string `json:"plan,omitempty"`
+	// Accept has KeptRights if the failback may keep those of the preview.
+	Accept []string `json:"accept,omitempty"`
 	// DryRun gives the preview alone.
 	DryRun bool `json:"dryRun,omitempty"`
 }

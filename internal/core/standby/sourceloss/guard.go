@@ -28,6 +28,8 @@ type Listing struct {
 	// AreRights is set for ACLs and credentials. However many of them disappear, that is a revocation, unless
 	// the source has lost its topics too.
 	AreRights bool
+	// StillInUse is set if this cluster's own applications may need the items, so that every removal is held.
+	StillInUse bool
 }
 
 // Add counts one copied item. subject may be empty; own is set if the item belongs to the mirror's user.
@@ -52,7 +54,7 @@ type Guard struct {
 // Decide returns the missing items to keep. An item stays held until the source lists it again
 // or the operator accepts its removal. Later removals are assessed on their own.
 func (g *Guard) Decide(l Listing) (keep map[string]bool) {
-	if l.AreRights && !l.Wiped {
+	if l.AreRights && !l.Wiped && !l.StillInUse {
 		g.held = nil
 		return nil
 	}
@@ -66,7 +68,7 @@ func (g *Guard) Decide(l Listing) (keep map[string]bool) {
 			fresh = append(fresh, item)
 		}
 	}
-	if l.isLoss(fresh) {
+	if l.StillInUse || l.isLoss(fresh) {
 		for _, item := range fresh {
 			held[item] = false
 		}

@@ -102,6 +102,8 @@ type failback struct {
 	mayGoBack, hasCopied bool
 	// followsReturn is set if the topics in own are those that a return has left here.
 	followsReturn bool
+	// leftWritable is set if it has taken all rights, but has been abandoned or rejected for some partitions.
+	leftWritable bool
 }
 
 func (syncer *Syncer) failbackIn(image *meta.Image) (f failback) {
@@ -119,7 +121,10 @@ func (syncer *Syncer) failbackIn(image *meta.Image) (f failback) {
 			switch rec := p.Record; {
 			case rec == nil:
 			case rec.Writable:
+				made := rec.LastPromotion()
 				f.own[t.Record.Name] = true
+				isUntaken := made == nil || made.StartID != e.Record.StartID
+				f.leftWritable = f.leftWritable || e.Record.TookRights && !f.followsReturn && isUntaken
 			case core.MayGoBack(rec):
 				f.own[t.Record.Name], f.mayGoBack = true, true
 			case rec.IsMirror() && rec.Mirror.Name == syncer.link.Name && rec.Mirror.Copied:
@@ -135,10 +140,14 @@ func (f failback) isUnbegun() bool { return len(f.own) > 0 && !f.hasCopied }
 
 // keeps reports whether this cluster's applications may still need an ACL that the source lacks.
 func (f failback) keeps(b acl.Binding) bool {
-	if b.Resource == acl.Topic && b.Pattern == acl.Literal && b.Name != acl.Wildcard {
+	if namesOneTopic(b) {
 		return f.own[b.Name] && (f.mayGoBack || !f.followsReturn)
 	}
 	return f.mayGoBack || f.isUnbegun()
+}
+
+func namesOneTopic(b acl.Binding) bool {
+	return b.Resource == acl.Topic && b.Pattern == acl.Literal && b.Name != acl.Wildcard
 }
 
 // isLasting reports whether more rounds would copy no more, so that the failure is a finding and no reason to wait.

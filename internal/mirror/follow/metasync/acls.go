@@ -195,8 +195,9 @@ func (syncer *Syncer) aclListing(image *meta.Image, listed []source.ACL) sourcel
 		atSource[aclfence.BindingOf(a)] = true
 	}
 	l := sourceloss.Listing{AreRights: true}
+	isPartial := syncer.isStillInUse(aclRemovals, syncer.failbackIn(image))
 	for e := range image.ACLs().All() {
-		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name {
+		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name && (!isPartial || !namesOneTopic(b)) {
 			l.Add(aclName(b), "", atSource[b], b.Principal == syncer.link.Client.Config().Principal())
 		}
 	}

@@ -36,6 +36,8 @@ var (
 type guards struct {
 	mu     sync.Mutex
 	byKind map[removalKind]*sourceloss.Guard // guarded by mu
+	// agreedIn has, by kind, the mirror generation in which the source has had every item since a failback.
+	agreedIn sync.Map
 }
 
 func (g *guards) with(kind removalKind, f func(*sourceloss.Guard)) {
@@ -58,8 +60,27 @@ func (syncer *Syncer) isRecorded(kind removalKind) bool {
 	return ok && slices.Contains(e.Record.HeldRemovals, kind.sync)
 }
 
+// isStillInUse reports whether the topics that a failback has left writable may need items that the source lacks.
+// Once it has had them all, a removal is an ordinary revocation.
+func (syncer *Syncer) isStillInUse(kind removalKind, back failback) bool {
+	agreedIn, _ := syncer.guards.agreedIn.Load(kind)
+	return back.leftWritable && kind != settingRemovals && agreedIn != syncer.link.Record().StartID
+}
+
 // hold returns the missing items that must stay here. Every sync calls it before it removes anything.
 func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.Listing) (keep map[string]bool, err error) {
+	back := syncer.failbackIn(syncer.link.Node.Image())
+	if back.mayGoBack && (kind == userRemovals || kind == quotaRemovals) { // failback.keeps decides about ACLs
+		keep = map[string]bool{}
+		for _, item := range l.Missing {
+			keep[item] = true
+		}
+		return keep, nil
+	}
+	l.StillInUse = syncer.isStillInUse(kind, back)
+	if l.StillInUse && !back.mayGoBack && len(l.Missing) == 0 {
+		syncer.guards.agreedIn.Store(kind, syncer.link.Record().StartID)
+	}
 	before := syncer.guards.held(kind)
 	isFresh := func(item string) bool { _, held := slices.BinarySearch(before, item); return !held }
 	if l.AreRights && len(l.Missing) > 0 || slices.ContainsFunc(l.Missing, isFresh) {
@@ -75,7 +96,7 @@ func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.L
 	}
 	fresh := slices.DeleteFunc(slices.Clone(l.Missing), func(item string) bool { return !keep[item] || !isFresh(item) })
 	if resumed := l.Recorded && len(before) == 0; len(fresh) > 0 && !resumed {
-		syncer.emit(eventlog.RemovalsHeld, "", kind.heldText(fresh))
+		syncer.emit(eventlog.RemovalsHeld, "", syncer.heldText(kind, fresh))
 	}
 	if holds := len(keep) > 0; holds != l.Recorded {
 		syncer.warnUnsaved(syncer.link.Update(ctx, syncer.link.Name, func(rec *meta.MirrorRecord) error {
@@ -91,7 +112,11 @@ func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.L
 	return keep, nil
 }
 
-func (kind removalKind) heldText(items []string) string {
+func (syncer *Syncer) heldText(kind removalKind, items []string) string {
+	if len(items) > 0 && syncer.isStillInUse(kind, syncer.failbackIn(syncer.link.Node.Image())) {
+		return fmt.Sprintf("the source lacks %s, which the topics that the failback has left writable may need; still in force here: %s",
+			phrase.Count(len(items), kind.noun), phrase.Names(items))
+	}
 	if len(items) == 0 {
 		return "the source appears to have lost " + kind.noun + "s, which stay in force here"
 	}
@@ -119,7 +144,8 @@ func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 	}
 	for _, kind := range removalKinds {
 		if held := syncer.guards.held(kind); len(held) > 0 || syncer.isRecorded(kind) {
-			notes = append(notes, verdict.Note{Area: kind.area, Level: verdict.Fail, Kind: verdict.Held, Detail: kind.heldText(held), Fix: "restore them at the source; or, " + accept})
+			notes = append(notes, verdict.Note{Area: kind.area, Level: verdict.Fail, Kind: verdict.Held,
+				Detail: syncer.heldText(kind, held), Fix: "restore them at the source; or, " + accept})
 		}
 	}
 	return notes

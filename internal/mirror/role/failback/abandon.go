@@ -30,6 +30,9 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	// Also an order that names none is for the present one: a broker may hear of it late.
 	present := svc.env.StartOf(name)
 	list, err := svc.peers.Everywhere(ctx, peer.OpAbandon, peer.OrderRequest(status.FailoverOrder{Topics: topics, StartID: start}, name, present), peer.OperationTimeout)
+	if err == nil {
+		err = svc.restoreOffsets(ctx, name, list)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w; run the command again to continue", name, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
@@ -42,7 +43,8 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 			plans[types.TopicPartition{Topic: pp.Topic, Partition: pp.Partition}.String()] = pp.PlanID
 		}
 	}
-	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback}, topicsOf(&p))
+	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback}, topicsOf(&p),
+		p.Partitions...)
 	if err == nil {
 		err = svc.shortenStay(ctx, &p)
 	}
@@ -81,9 +83,11 @@ func topicsOf(p *status.Preview) (topics []string) {
 
 // start runs the mirror, and has each leader make its partitions follow the source. It fails if a partition of the
 // expected topics is left out.
-func (svc *Service) start(ctx context.Context, p peer.Request, expected []string) (message []string, err error) {
+func (svc *Service) start(
+	ctx context.Context, p peer.Request, expected []string, plans ...status.PartitionPlan,
+) (message []string, err error) {
 	name := p.Mirror
-	if p.StartID, err = svc.orderStart(ctx, name); err != nil {
+	if p.StartID, err = svc.orderStart(ctx, name, plans...); err != nil {
 		return nil, err
 	}
 	list, err := svc.peers.Everywhere(ctx, peer.OpStart, p, peer.OperationTimeout)
@@ -141,6 +145,9 @@ func mayFailBack(p *status.Preview, r status.FailbackRequest) error {
 		}
 	}
 	switch {
+	case len(p.KeptRights) > 0 && !slices.Contains(r.Accept, status.KeptRights):
+		return fmt.Errorf("other topics stay writable here, so the failback would keep rights that the source may have revoked: %s; "+
+			"remove those that it has, and add --accept %s: %w", phrase.Names(p.KeptRights), status.KeptRights, status.ErrState)
 	case p.PlanNeeded && r.Plan == "":
 		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror failback %s --dry-run`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, p.Mirror, status.ErrPlan)
 	case r.Plan != "" && r.Plan != p.Plan:
@@ -150,7 +157,7 @@ func mayFailBack(p *status.Preview, r status.FailbackRequest) error {
 }
 
 // orderStart has the mirror run in a new start, unless it runs in one that took nothing yet.
-func (svc *Service) orderStart(ctx context.Context, name string) (start string, err error) {
+func (svc *Service) orderStart(ctx context.Context, name string, plans ...status.PartitionPlan) (start string, err error) {
 	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		if rec.Want == meta.WantPaused {
 			return fmt.Errorf("mirror %s is paused: %w; resume it", name, status.ErrState)
@@ -162,7 +169,7 @@ func (svc *Service) orderStart(ctx context.Context, name string) (start string, 
 			rec.Want, rec.StartID = meta.WantRunning, svc.env.IDs.Fresh()
 		}
 		start, rec.Cut = rec.StartID, svc.unspent(rec.Cut)
-		rec.FailedBack = true
+		rec.FailedBack, rec.LoweredOffsets = true, offsetsToKeep(svc.env.Node.Image(), rec, plans)
 		return nil
 	})
 	return start, err

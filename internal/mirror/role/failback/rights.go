@@ -23,14 +23,18 @@ func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r sta
 	if !exists || e.Record.Want == meta.WantPaused || !preview.IsOfFormerPrimary(p, r) { // the start rejects a paused mirror
 		return nil
 	}
+	endsPrimary := preview.EndsPrimary(image, e.Record, r.Topics)
 	err := svc.env.Update(ctx, p.Mirror, func(rec *meta.MirrorRecord) error {
+		if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest {
+			rec.TookRights = endsPrimary || rec.TookRights && rec.Want == meta.WantRunning
+		}
 		rec.FailedBack = true // first, so that the syncs remove nothing while the failback can be abandoned
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if !preview.EndsPrimary(image, e.Record, r.Topics) {
+	if !endsPrimary {
 		taken := topicsOf(p)
 		return svc.handOverAccess(ctx, e.Record, true, func(b acl.Binding) bool {
 			return b.Resource == acl.Topic && b.Pattern == acl.Literal && slices.Contains(taken, b.Name)

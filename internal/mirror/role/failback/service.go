@@ -40,5 +40,6 @@ func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, promotions: d.Promotions, copiersOf: d.Copiers, preview: d.Preview}
 	d.Peers.Handle(peer.OpStart, svc.startHere)
 	d.Peers.Handle(peer.OpAbandon, svc.abandonHere)
+	opRaiseOffsets.Handle(d.Peers, svc.raiseOffsetsHere)
 	return svc
 }

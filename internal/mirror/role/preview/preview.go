@@ -67,6 +67,9 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 		return out, err
 	}
 	err = planner.addUnplanned(ctx, &out, e.Record, r.Topics)
+	if err == nil {
+		out.KeptRights, err = keptRights(ctx, planner.env, e.Record, &out, r)
+	}
 	out.Findings = append(previewMessage(&out), rightsNotes(planner.env, e.Record, &out, r)...)
 	out.Message = note.Messages(out.Findings)
 	return out, planner.env.NeedsSource(name, "a preview or failback", err)

@@ -48,6 +48,10 @@ func failbackNotes(p status.Preview, rollback bool, topics []string, dryRun bool
 	}
 	start := commandLine("mirror", "failback", p.Mirror).flag("--plan", p.Plan).toggle("--rollback", rollback).
 		flag("--topic", topics...)
+	if len(p.KeptRights) > 0 {
+		return append(notes, startStep("Remove the rights that were revoked, stop the producers here, and start it.",
+			start.flag("--accept", status.KeptRights)))
+	}
 	return append(notes, startStep("Stop the producers here, and start it.", start))
 }
 
@@ -102,6 +106,7 @@ type mirrorFailbackCmd struct {
 	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
 	Plan     string   `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
 	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
+	Accept   []string `help:"Proceed despite this harm, under the name that the preview prints." enum:"kept-rights" placeholder:"HARM"`
 	DryRun   bool     `help:"Show what would be truncated, without failing back."`
 	Yes      bool     `short:"y" help:"Do not ask for confirmation."`
 }
@@ -133,7 +138,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
 		return err
 	}
-	p, err := cl.Failback(ctx, c.Name, status.FailbackRequest{PreviewRequest: req, Plan: plan})
+	p, err := cl.Failback(ctx, c.Name, status.FailbackRequest{PreviewRequest: req, Plan: plan, Accept: c.Accept})
 	if err != nil {
 		return err
 	}
@@ -264,8 +269,7 @@ type mirrorAbandonCmd struct{ onTopics }
 
 func (c *mirrorAbandonCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	warning := fmt.Sprintf("This cancels the failback of mirror %s: its topics are restored, stop mirroring "+
-		"and become writable here again. Group offsets that it has lowered are not restored. "+
-		"If any partition has been copied, only the ACLs that name these topics are sure to stay.", c.Name)
+		"and become writable here again. Their groups get their earlier offsets back.", c.Name)
 	return c.run(ctx, s, "abandon", warning)
 }
 

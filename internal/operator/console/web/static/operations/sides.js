@@ -148,18 +148,21 @@ export const switchover = (mirror) => ({
 /** @param {string} mirror @returns {Operation} */
 export const failback = (mirror) => ({
   title: 'Failback', action: 'Fail back', about: 'Make this cluster a mirror of the source again. Records that only this cluster has move to the vault. Stop its producers first.',
-  fields: [{ name: 'rollback', kind: 'checkbox', label: 'Roll back: undo a failover of this cluster, giving up what was written here since' }],
+  fields: [{ name: 'rollback', kind: 'checkbox', label: 'Roll back: undo a failover of this cluster, giving up what was written here since' },
+    { name: 'keepRights', kind: 'checkbox', label: 'Keep the grants and users that the preview names, if other topics stay writable here' }],
   async preview(values) {
     const rollback = Boolean(values.rollback);
     /** @type {Preview} */
     const preview = await send(url`mirrors/${mirror}/preview`, { rollback });
     return {
       details: findingList(preview.findings, truncations(preview)),
-      blocked: preview.partitions.every((p) => p.refused) && 'No partition can fail back with these options.',
+      blocked: (preview.partitions.every((p) => p.refused) && 'No partition can fail back with these options.')
+        || (Boolean(preview.keptRights) && !values.keepRights && 'Remove the rights that were revoked, and choose to keep the others.'),
       confirm: mirror, warning: `Plan ${preview.plan} makes the topics read-only here and moves ${count(preview.records, 'record')} to the vault.`,
       async run(report) {
+        const request = { rollback, plan: preview.plan, accept: values.keepRights ? ['kept-rights'] : [] };
         /** @type {Preview} */
-        const done = await watching(send(url`mirrors/${mirror}/failback`, { rollback, plan: preview.plan }), report, async () => {
+        const done = await watching(send(url`mirrors/${mirror}/failback`, request), report, async () => {
           const s = await summaryOf(mirror);
           return [`${number(s.partitions - s.promoted)} of ${count(preview.partitions.length, 'partition')} read-only.`, (s.partitions - s.promoted) / preview.partitions.length];
         });
