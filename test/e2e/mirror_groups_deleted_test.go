@@ -159,7 +159,8 @@ func TestSettingsOfAShareGroupAreCopiedBeforeItExists(t *testing.T) {
 
 func TestThreeNodesKeepTheOffsetsThatMostGroupsLoseAtOnce(t *testing.T) {
 	t.Parallel()
-	source, groups := harness.StartBroker(t), harness.Values("lost", 12)
+	cluster, groups := harness.StartCluster(t, 1), harness.Values("lost", 12)
+	source := cluster.Nodes[1]
 	standby := startFarStandby(t, source.Addr).Nodes[1]
 	source.CreateTopic(t, "a", 1, nil)
 	source.Produce(t, "a", 0, "x", "y")
@@ -172,6 +173,7 @@ func TestThreeNodesKeepTheOffsetsThatMostGroupsLoseAtOnce(t *testing.T) {
 	}
 	must.NoError(t, standby.Mirrors().Pause(t.Context(), "m"))
 	_, err := source.Admin(t).DeleteGroups(t.Context(), groups...)
+	cluster.Elect(t, "__consumer_offsets", 1, nil) // which can lose offsets
 	must.NoError(t, err, standby.Mirrors().Resume(t.Context(), "m"))
 	awaitGroupRounds(t, source, standby)
 	for _, group := range groups {
@@ -187,4 +189,17 @@ func TestThreeNodesKeepTheOffsetsThatMostGroupsLoseAtOnce(t *testing.T) {
 		check, err := standby.Mirrors().Check(t.Context(), "m")
 		return err == nil && !slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return strings.Contains(n.Detail, kept) })
 	})
+}
+
+func TestTheDeletionOfAllGroupsIsCopiedIfTheSourceCannotHaveLostThem(t *testing.T) {
+	t.Parallel()
+	groups := harness.Values("deleted", 12)
+	source, standby := mirrorGroups(t, groups...)
+	awaitGroupRounds(t, source, standby)
+	must.NoError(t, standby.Mirrors().Pause(t.Context(), "m"))
+	_, err := source.Admin(t).DeleteGroups(t.Context(), groups...)
+	must.NoError(t, err, standby.Mirrors().Resume(t.Context(), "m"))
+	for _, group := range groups {
+		awaitOffsets(t, standby, group, -1, -1)
+	}
 }

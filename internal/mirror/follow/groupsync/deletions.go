@@ -110,7 +110,7 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 		return err
 	}
 	foreign := r.foreignPartitions(ctx, r.link.Node.Image(), deleted, topics)
-	isLoss := r.looksLikeLoss(deleted)
+	isLoss := r.looksLikeLoss(ctx, deleted, due)
 	for _, name := range slices.Sorted(maps.Keys(deleted)) {
 		maps.DeleteFunc(deleted[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {
 			return foreign[tp] || r.isPinned(name, tp) || !r.isMirroredSince(tp, due[name].seenAt[tp])
@@ -244,7 +244,7 @@ func codeOf(err error) source.Code {
 }
 
 // looksLikeLoss reports whether the source has lost offsets rather than deleted them, or a restore is rewriting them.
-func (r *groupRound) looksLikeLoss(deleted map[string]groupOffsets) bool {
+func (r *groupRound) looksLikeLoss(ctx context.Context, deleted map[string]groupOffsets, due map[string]missingOffsets) bool {
 	mirror, exists := r.link.Node.Image().Mirror(r.link.Name)
 	if !exists || mirror.Record.SourceRestore.Active() || r.link.SourceLoss() != nil {
 		return true
@@ -262,7 +262,7 @@ func (r *groupRound) looksLikeLoss(deleted map[string]groupOffsets) bool {
 		}
 	}
 	r.mu.Unlock()
-	return len(new(sourceloss.Guard).Decide(listing)) > 0
+	return len(new(sourceloss.Guard).Decide(listing)) > 0 && !r.wereDeleted(ctx, due)
 }
 
 // isMirroredSince reports whether a partition has followed this mirror's source without a promotion since a time.

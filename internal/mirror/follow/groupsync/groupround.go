@@ -54,6 +54,9 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 		g.link.Past.SeeGroupList(g.link.Name, names)
 	}
 	g.beginRound()
+	if len(names) > 1 { // the deletion of a single group never looks like a loss
+		g.watchOffsetsTopic(ctx)
+	}
 	r.fail(r.copyShareSettings(ctx, listed))
 	for chunk := range slices.Chunk(slices.DeleteFunc(slices.Clone(names), r.isShare), groupsPerRound) {
 		r.fail(r.copyGroups(ctx, chunk, r.fetchCommitted))

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
@@ -41,7 +42,8 @@ type Syncer struct {
 	groups map[string]*syncedGroup
 	told   toldEnds
 	// missing has the copied offsets that the source no longer shows, until their deletion is settled.
-	missing map[string]missingOffsets
+	missing      map[string]missingOffsets
+	offsetsTopic offsetsTopic
 	// left has the deletions that were confirmed while another node coordinated the group.
 	left map[string]leftDeletion
 	// kept has the offsets that the source no longer has and that stay here, of the groups that this node coordinates.
@@ -198,7 +200,7 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news,
 func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.Revision {
 	image, targets := g.link.Node.Image(), make(map[types.TopicPartition]meta.Revision, len(offsets))
 	for tp := range offsets {
-		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.IsOwn() {
+		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.IsOwn() && !core.MayGoBack(rec) {
 			topic, _ := image.TopicByName(tp.Topic)
 			targets[tp] = topic.CreateRevision
 		}
@@ -237,15 +239,15 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 	if stale || g.isHeld(ctx, offsets) {
 		return nil
 	}
-	list := make([]coordinator.OffsetAndMeta, 0, len(offsets))
+	list, targets := make([]coordinator.OffsetAndMeta, 0, len(offsets)), g.targetsOf(offsets)
 	for _, tp := range host.InOrder(offsets, host.Itself) {
-		if g.isPinned(name, tp) {
+		_, rec := host.PartitionByName(g.link.Node.Image(), tp)
+		if g.isPinned(name, tp) || rec != nil && core.MayGoBack(rec) { // an abandoned failback needs this cluster's own offsets
 			continue
 		}
 		o := offsets[tp]
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
 	}
-	targets := g.targetsOf(offsets)
 	res, err := g.offer(ctx, name, list)
 	if res.HasMembers && g.finalSyncs.Load() > 0 {
 		res.HasMembers, err = g.overrideIdleMembers(ctx, name, list)
