@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -281,6 +282,24 @@ func TestAConsistentFailoverAppliesAPurgeThatItDoesNotNeed(t *testing.T) {
 	t.Parallel()
 	src, standby, _ := deferredPurge(t)
 	wantStartAfterFailover(t, src, standby, 3)
+}
+
+func TestADeferredPurgeIsStoredAtOnce(t *testing.T) {
+	t.Parallel()
+	src, standby, _ := deferredPurge(t)
+	topic, _ := standby.Image().TopicByName("in")
+	await.NoError(t, 20*time.Second, "the metadata has the source's log start", func() error { // other offsets wait for 45 seconds
+		if start := standby.Image().SourceOffsets(meta.PartitionID{Topic: topic.ID}, standby.RecordOf("in", 0).Mirror).Start; start != 3 {
+			return fmt.Errorf("it has %d", start)
+		}
+		return nil
+	})
+	src.Stop(t)
+	standby = standby.Restart(t)
+	terminal(t, standby)(0, "", "mirror", "failover", "m", "--yes")
+	if start := statusOf(t, standby, "in", 0).Start; start != 3 {
+		t.Errorf("the log starts at %d, want 3", start)
+	}
 }
 
 func TestAConsistentFailoverKeepsTheRecordsOfAPurgedTopicsSuccessor(t *testing.T) {

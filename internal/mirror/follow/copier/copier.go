@@ -72,13 +72,15 @@ type Copier struct {
 	revision   meta.Revision // of the record last shown to the machine
 	leading    bool
 	allFetched bool
-	awaitsSave bool   // it is pending at the set's offsetSaver
-	seq        uint64 // counts the steps
-	effects    core.Effects
-	deferred   []core.Effect // for outside the shard, in order
-	checkpoint parsedCheckpoint
-	carrier    core.Carrier
-	proposedAt types.Millis // of the last proposal that the machine waits for
+	awaitsSave bool // it is pending at the set's offsetSaver
+	// noticedStart is the last deferred log start of the source that the saver was told of.
+	noticedStart types.Offset
+	seq          uint64 // counts the steps
+	effects      core.Effects
+	deferred     []core.Effect // for outside the shard, in order
+	checkpoint   parsedCheckpoint
+	carrier      core.Carrier
+	proposedAt   types.Millis // of the last proposal that the machine waits for
 
 	asked uint64     // the cut that committed offsets were last asked to follow
 	rules host.Rules // switched off by the simulator alone
