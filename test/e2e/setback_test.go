@@ -500,3 +500,22 @@ func TestAMirrorThatIsCaughtUpSetsNothingBack(t *testing.T) {
 		s.requireOffsets(t, 50, 50)
 	}
 }
+
+func TestAnEarlierFailoverWithAQuietTailAtATidemarkSourceNeedsAChoice(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1, harness.WithSetting("mirror.watch.source.ms", "50"))
+	terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--topic", "out", "--yes")
+	s.process(t, 20, 30)
+	s.ahead.Add(int64(3 * restorepoint.MaxRewind))
+	s.near.Produce(t, "in", 0, "v")
+	commit(t, s.near.Admin(t), "copier", "in", 31)
+	awaitGroupAt(t, s.standby.Nodes[1], "copier", "in", 31)
+	s.source.Stop(t)
+	s.restartStandby(t)
+	run := terminal(t, s.standby.Nodes[1])
+	run(1, "", "mirror", "failover", "m", "--yes")
+	run(0, "", "mirror", "failover", "m", "--groups-ahead", "reread", "--yes")
+	if at := committed(t, s.standby.Nodes[1].Admin(t), "copier", "in", 0); at > 20 {
+		t.Errorf("the group is at %d with 20 output records", at)
+	}
+}

@@ -25,11 +25,12 @@ func TestAnEarlierFailoversTailNeedsAChoiceOnlyWhileItIsOwed(t *testing.T) {
 				p.kafka.commit("readers", "in", 2)
 				p.awaitMirrored("in")
 				choice := func() error { return p.here.Mirrors().Rewinds().Check(t.Context(), rewind.Scope{Mirror: mirror}) }
-				if name == "watched" {
-					await(t, "the tail needs a choice", func() bool { return choice() != nil })
-					p.replayHere(p.here.tails()[0])
-					await(t, "the ledger has the replay", func() bool { return p.situation().Waiting == 0 })
+				await(t, "the tail needs a choice", func() bool { return choice() != nil })
+				if name == "not watched" { // nothing shows whether there is a tail
+					return
 				}
+				p.replayHere(p.here.tails()[0])
+				await(t, "the ledger has the replay", func() bool { return p.situation().Waiting == 0 })
 				time.Sleep(10 * time.Second)
 				check(t, choice())
 			})

@@ -20,6 +20,8 @@ type Progress struct {
 	Behind map[string]map[int32]Times `json:"behind,omitempty"`
 	// Copied is the time of all others.
 	Copied types.Millis `json:"copied,omitempty"`
+	// NoTail has the topics that have failed over earlier, and when the source last had nothing that they lack.
+	NoTail map[string]types.Millis `json:"noTail,omitempty"`
 }
 
 // Report is what its leader knows about a partition.
@@ -115,6 +117,12 @@ func Shift(at, by types.Millis) types.Millis {
 // Shifted returns the progress on another clock.
 func (p Progress) Shifted(by types.Millis) Progress {
 	out := Progress{ReadAt: Shift(p.ReadAt, by), Copied: Shift(p.Copied, by)}
+	if len(p.NoTail) > 0 {
+		out.NoTail = make(map[string]types.Millis, len(p.NoTail))
+	}
+	for topic, at := range p.NoTail {
+		out.NoTail[topic] = Shift(at, by)
+	}
 	for topic, partitions := range p.Behind {
 		for n, t := range partitions {
 			tp := types.TopicPartition{Topic: topic, Partition: n}

@@ -58,8 +58,8 @@ func (s *Service) promotedHere(image *meta.Image, mirror string) (list []promote
 }
 
 // considerPromoted adds the stale ones among the earlier promotions. It leaves out those that no contact with the source has
-// followed, because their own failover has set the groups back. A promotion that is too old to need no choice counts only
-// while its tail waits in the vault, grows, or cannot be checked although the source responds.
+// followed, because their own failover has set the groups back. It also leaves out an older one whose tail has been
+// replayed or waived, unless that tail grows or cannot be checked.
 func (s *Service) considerPromoted(plan *setback.Plan, own *meta.MirrorRecord, found surveyed) {
 	image, contact := s.env.Node.Image(), found.LastContact(found.earlier...)
 	savedAt := waitingTails(image)
@@ -71,13 +71,45 @@ func (s *Service) considerPromoted(plan *setback.Plan, own *meta.MirrorRecord, f
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}
 			tail := found.tails[tp]
-			complete := max(made.CompleteAt, tail.Absent)
-			mayGrow := tail.Quiet > 0 && contact-tail.Quiet > restorepoint.MaxRewind
-			if mayGrow || savedAt[tp] >= made.At || plan.ReadAt-complete <= restorepoint.MaxRewind {
+			complete := completeAt(made, tp, found, found.earlier...)
+			mayGrow := tail.Quiet == 0 || contact-tail.Quiet > restorepoint.MaxRewind
+			isSettled := p.Record.TailSoFar().To > made.LogEnd && savedAt[tp] < made.At
+			if mayGrow || !isSettled || plan.ReadAt-complete <= restorepoint.MaxRewind {
 				plan.Consider(tp, complete)
 			}
 		}
 	}
+}
+
+// completeAt returns when the source last had nothing that a promoted partition lacks.
+func completeAt(made *meta.PromotionRecord, tp types.TopicPartition, found surveyed, earlier ...setback.Progress) types.Millis {
+	at := max(made.CompleteAt, found.tails[tp].Absent)
+	for _, p := range earlier {
+		at = max(at, p.NoTail[tp.Topic])
+	}
+	return at
+}
+
+// noTailTimes returns setback.Progress.NoTail, which stands in for the checks of a leader that has changed or restarted.
+func noTailTimes(image *meta.Image, own *meta.MirrorRecord, found surveyed, before setback.Progress) map[string]types.Millis {
+	var times map[string]types.Millis
+	for t := range image.TopicsByName() {
+		name := t.Record.Name
+		for p := range image.PartitionsOf(t.ID) {
+			made := earlierPromotion(image, own, p.Record)
+			if made == nil {
+				continue
+			}
+			at := completeAt(made, types.TopicPartition{Topic: name, Partition: p.ID.Number}, found, before)
+			if lowest, isListed := times[name]; isListed {
+				at = min(at, lowest)
+			} else if times == nil {
+				times = map[string]types.Millis{}
+			}
+			times[name] = at
+		}
+	}
+	return times
 }
 
 // waitingTails returns when each partition's newest tail was saved, of those that are neither replayed nor waived.

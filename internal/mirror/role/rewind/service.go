@@ -99,7 +99,9 @@ func (s *Service) advance(ctx context.Context, mirror string, rec *meta.MirrorRe
 	found := s.survey(ctx, mirror, request)
 	s.advancing.Lock()
 	defer s.advancing.Unlock()
-	next.progress = setback.Advance(found.Survey, s.Progress(mirror))
+	before := s.Progress(mirror)
+	next.progress = setback.Advance(found.Survey, before)
+	next.progress.NoTail = noTailTimes(s.env.Node.Image(), rec, found, before)
 	s.mu.Lock()
 	if last := s.known[mirror]; last.generation == next.generation {
 		next.surveyed = min(max(next.surveyed, last.surveyed), s.env.Node.Now())

@@ -153,8 +153,9 @@ func (s *Service) surveyHere(ctx context.Context, h peer.Header, request surveyR
 	r := surveyResponse{Node: s.env.Node.NodeID(), Led: map[string][]ledPartition{}}
 	r.ReadAt, r.SourceEnds = m.Groups.LastRead()
 	r.FetchDelay = 2*types.Millis(m.Copiers.LongestWait().Milliseconds()) + transit
+	r.Promoted = s.promotedHere(image, h.Mirror)
 	if request.Failover {
-		r.Earlier, r.Promoted = s.Progress(h.Mirror), s.promotedHere(image, h.Mirror)
+		r.Earlier = s.Progress(h.Mirror)
 	}
 	for _, l := range s.env.LedHere(image, takesPart(h.Mirror)) {
 		view, isOpen := l.Partition.View()
