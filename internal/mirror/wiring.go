@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/follow/keptcopies"
@@ -70,6 +71,12 @@ func assemble(env *host.Env) *Mirrors {
 	points := pointfinder.New(pointfinder.Deps{
 		Node: env.Node, Peers: peers, History: env.Past, Config: env.Config, Logger: env.Logger,
 		LedHere: env.LedHere, Copiers: m.copiersOf, Source: m.offsetLogOf,
+		Undiscovered: func(name string) []core.TxnFacts {
+			if r := m.run(name); r != nil {
+				return r.history.Undiscovered()
+			}
+			return nil
+		},
 	})
 	m.restores = restore.New(restore.Deps{
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,

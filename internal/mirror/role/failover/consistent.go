@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/note"
@@ -240,7 +241,12 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	}
 	after := svc.env.Node.Now()
 	ahead := svc.clocksAhead(seen, before, after)
-	p.Since, p.Earliest = max(lookBack(shifted(seen, ahead), isKept)-sinceMargin, 0), false
+	undiscovered := func() []core.TxnFacts {
+		return slices.DeleteFunc(r.history.Undiscovered(), func(f core.TxnFacts) bool {
+			return f.Topic != transactions.StateTopic && !host.Selects(topics, f.Topic)
+		})
+	}
+	p.Since, p.Earliest = max(lookBack(append(shifted(seen, ahead), undiscovered()...), isKept)-sinceMargin, 0), false
 	looks, err := svc.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
@@ -250,8 +256,7 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts, isKept) < p.Since { // the first round missed a partition
 		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
-	undiscovered := slices.DeleteFunc(r.history.Undiscovered(), func(f core.TxnFacts) bool { return !host.Selects(topics, f.Topic) })
-	found, groups, err := r.history.Decide(append(slices.Clip(c.facts), undiscovered...))
+	found, groups, err := r.history.Decide(append(slices.Clip(c.facts), undiscovered()...))
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 	}

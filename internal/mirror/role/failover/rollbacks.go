@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/coordinator/transactions"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
@@ -78,6 +79,9 @@ func (a application) describe(now types.Millis) string {
 	text := fmt.Sprintf("%s goes back by %s", a.name, phrase.Count(a.Transactions, "transaction"))
 	if a.Since > 0 {
 		text += fmt.Sprintf(", to %s (%s ago)", status.UTC(a.Since), phrase.Span(now-a.Since))
+	}
+	if a.Cause.Topic == transactions.StateTopic {
+		return text + ", because the mirror had not read which partitions they wrote to."
 	}
 	if a.Unlisted {
 		return text + fmt.Sprintf(", because %s lacks later records and nothing shows that they do not depend on it.", a.Cause)

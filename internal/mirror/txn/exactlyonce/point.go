@@ -3,6 +3,7 @@ package exactlyonce
 import (
 	"slices"
 
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
@@ -102,6 +103,9 @@ func (h *History) EachUse(visit func(types.ProducerID, types.TopicPartition)) {
 // Undiscovered returns the facts of the partitions that transactions have first written to since the mirror last listed the
 // source's topics, and that it has yet to find. A point must drop those transactions like any others that lack a part.
 // An older partition that the listing lacks is hidden from the mirror's user.
+//
+// A commit whose decision has not been read may have such a partition too. The coordinators' topic stands in for it, so
+// that the point drops that commit. It does so only beside the offsets topic, which is read no more often.
 func (h *History) Undiscovered() (list []core.TxnFacts) {
 	if h.source.Undiscovered == nil {
 		return nil
@@ -110,12 +114,16 @@ func (h *History) Undiscovered() (list []core.TxnFacts) {
 	if listedAt == 0 {
 		return nil
 	}
-	written := map[types.TopicPartition]bool{}
+	written, readAt := map[types.TopicPartition]bool{}, h.txnTopics().Until
 	h.source.Outputs(listedAt, func(_ types.ProducerID, tp types.TopicPartition) { written[tp] = true })
 	for _, tp := range host.InOrder(written, host.Itself) {
 		if isUndiscovered(tp) {
 			list = append(list, core.TxnFacts{TopicPartition: tp, CompleteAt: listedAt, FromKnown: -1})
 		}
+	}
+	if reader := h.current(); readAt > 0 && reader != nil && reader.State().Uncovered == nil {
+		unread := types.TopicPartition{Topic: transactions.StateTopic}
+		list = append(list, core.TxnFacts{TopicPartition: unread, CompleteAt: max(listedAt, readAt), FromKnown: -1})
 	}
 	return list
 }

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
@@ -57,6 +58,8 @@ type Deps struct {
 	// Copiers and Source return nil for a mirror that does not run here.
 	Copiers func(mirror string) *copier.Set
 	Source  func(mirror string) (reader *offsetlog.Reader, hasGroup func(string) bool)
+	// Undiscovered is exactlyonce.History.Undiscovered.
+	Undiscovered func(mirror string) []core.TxnFacts
 }
 
 // Finder has one node's newest points. It is safe for concurrent use.

@@ -134,10 +134,11 @@ func (s search) cut(ctx context.Context, p *restorepoint.Point, ends map[types.T
 		}
 		leaders.Facts = append(leaders.Facts, unavailable...)
 	}
-	found, state, refusal := s.reader.Point(leaders.Facts, core.Evidence{})
+	found, state, refusal := s.reader.Point(slices.Concat(leaders.Facts, s.d.Undiscovered(s.mirror)), core.Evidence{})
 	if refusal != nil {
 		return refusal
 	}
+	found.Ends = found.Ends[:len(leaders.Facts)]
 	complete := completeAt(leaders.Facts, found.Ends, reach)
 	if complete <= 0 {
 		return errors.New("the point is older than the first sample")
@@ -198,7 +199,7 @@ func (s search) topicsOf(facts []core.TxnFacts, found txnhistory.Point) map[type
 		if last, deleted := found.Deleted[c.Key]; deleted && c.Offset < 0 {
 			o.Offset, o.Metadata, o.Absent = last.Offset, last.Metadata, true
 		}
-		if s.hasGroup(c.Group) {
+		if s.hasGroup(c.Group) && byName[c.Topic] != nil {
 			byName[c.Topic].Offsets = append(byName[c.Topic].Offsets, o)
 		}
 	}
