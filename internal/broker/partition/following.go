@@ -217,7 +217,8 @@ func (p *Partition) accept(a follow.Answer, v replica.Verdict) error {
 	if v.RaiseLogStart > start {
 		p.endFlush()
 		reason := log.CutReason{Cause: log.CauseLogStart, Order: log.OrderedByLeader, Note: "the leader's log start", LeaderHighWatermark: types.NoOffset}
-		if _, err := p.log.RaiseLogStart(v.RaiseLogStart, v.Vouched, reason); err != nil {
+		vouched := v.Vouched && !p.leaderMayLack(v.RaiseLogStart)
+		if _, err := p.log.RaiseLogStart(v.RaiseLogStart, vouched, reason); err != nil {
 			return p.storageFault(err)
 		}
 	}

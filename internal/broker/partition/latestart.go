@@ -74,6 +74,19 @@ func (p *Partition) startsTooLate(f replica.FollowerFetch) bool {
 	return keeps && err == nil
 }
 
+// leaderMayLack reports whether the leader's log may start at an offset because it never had the records below, which
+// this follower must then save in its vault (R28). That is so after the election of a replica outside the ISR and ELR,
+// until this one has caught up.
+func (p *Partition) leaderMayLack(start types.Offset) bool {
+	v, elected := p.log.View(), p.record.OutsiderEpoch
+	if elected == 0 || lastEpoch(v, v.LogEnd) >= elected || p.record.InISR(p.env.nodeID) || p.env.rules.TrustOutsiderStart {
+		return false
+	}
+	limits := p.env.retention()(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record)
+	keeps, err := limits.KeepBelow(p.log, start, p.env.now())
+	return keeps && err == nil // records that cannot be read cannot be saved either
+}
+
 func (p *Partition) knownLateStarts() map[types.BrokerID]lateStart {
 	if known := p.lateStarts.Load(); known != nil {
 		return *known

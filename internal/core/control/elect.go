@@ -122,6 +122,9 @@ func elected(image *meta.Image, old *meta.PartitionRecord, leader meta.ISRMember
 	next.UncleanOnce = false
 	if kind == ElectedSole || kind == ElectedUnclean || kind == ElectedRecovered {
 		next.ISR, next.ELR = []meta.ISRMember{leader}, nil
+		if !slices.Contains(holders(old), leader.ID) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest {
+			next.OutsiderEpoch = next.LeaderEpoch
+		}
 		return next
 	}
 	next.ISR = []meta.ISRMember{leader}

@@ -40,6 +40,8 @@ type PartitionRecord struct {
 	// UncleanOnce: an operator allowed one unclean election (ElectLeaders); the
 	// next election of any kind takes it back (R11).
 	UncleanOnce bool `json:"uncleanOnce,omitempty"`
+	// OutsiderEpoch is the last leader epoch that began with a replica outside the ISR and ELR, which may lack the oldest records (R28).
+	OutsiderEpoch types.LeaderEpoch `json:"outsiderEpoch,omitempty" level:"14"`
 	// Restored: the record came from a backup, and nobody has led since. What was in
 	// sync then says nothing now; the next election compares the replicas' logs (R19).
 	Restored bool `json:"restored,omitempty"`

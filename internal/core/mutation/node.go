@@ -23,6 +23,8 @@ type Node[K any] struct {
 	TrustOldMetadata bool
 	// IgnoreNodeRecord (R35): a node starts although the metadata has lost its last registration.
 	IgnoreNodeRecord bool
+	// TrustOutsiderStart (R28): a follower deletes the records that a leader from outside the ISR and ELR may never have had.
+	TrustOutsiderStart bool
 	// TrustEpochs (R26): a follower's last batch isn't compared with its leader's.
 	TrustEpochs bool
 	// NoTxnGuards (KIP-890): the first batch of a transaction is taken whatever its coordinator was asked before.

@@ -71,6 +71,8 @@ type ledger struct {
 	compacted bool // cleanup.policy of its topic
 	starts    logStarts
 	again     again
+	// inSyncIn has the last leader epoch in which each replica was in the ISR.
+	inSyncIn map[types.BrokerID]types.LeaderEpoch
 }
 
 // place is where a batch stands; one leader writes there once.

@@ -41,6 +41,14 @@ func returnMutations() []*kernel.Mutation {
 				o.Compacted, o.Unclean, o.SegmentBytes, o.MinISR, o.LagMax, o.RestartMost = true, true, 900, 1, 2*time.Second, 4*time.Second
 				o.Rates = map[string]float64{"write": 400, "cut-link": 12, "crash-leader": 6, "crash": 4, "elect-unclean": 4}
 			}}},
+		{Name: "trusts-outsider-start", Rule: "R28: a follower deletes the records that an unclean leader may never have had",
+			Finds: []string{"VaultComplete"},
+			Change: &Mutation{Rules: partition.Rules{TrustOutsiderStart: true}, adjust: func(o *Options) {
+				o.Compacted, o.Unclean, o.MinISR, o.LagMax, o.RetentionBytes, o.VaultBytes = false, true, 1, 2*time.Second, 0, 0
+				o.Rates = map[string]float64{
+					"write": 200, "delete-records": 40, "cut-link": 12, "crash-leader": 6, "crash": 4, "elect-unclean": 4,
+				}
+			}}},
 		{Name: "join-below-log-start", Rule: "R15: who joins may hold records that were deleted on all in-sync " +
 			"replicas (ADR 24)", Profile: "cluster-deletes", Finds: []string{"DeletedIsGone", "ISRHoldsHW"}, FirstSeed: 1954,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinBelowLogStart: true}}, adjust: func(o *Options) {

@@ -116,6 +116,12 @@ func (j *Judge) recordWritten(kv meta.KV, id meta.PartitionID) {
 	}
 	l.record, l.deleted = rec, false
 	j.forgotten(id, rec)
+	if l.inSyncIn == nil {
+		l.inSyncIn = map[types.BrokerID]types.LeaderEpoch{}
+	}
+	for _, member := range rec.ISR {
+		l.inSyncIn[member.ID] = max(l.inSyncIn[member.ID], rec.LeaderEpoch)
+	}
 	j.c.Kernel.Note("store", "%s: leader %d epoch %d isr %v elr %v replicas %v", j.nameOf(id), rec.Leader, rec.LeaderEpoch, rec.ISR, rec.ELR, rec.Replicas)
 	if old != nil {
 		if rec.LeaderEpoch < old.LeaderEpoch {

@@ -83,7 +83,7 @@ func isReplica(rec *meta.PartitionRecord, id types.BrokerID) bool {
 }
 
 // removed judges what went from a log: by a cut it is in the vault (VaultComplete).
-// What a log start passed was let go by its owner: startMoved judges that.
+// What a log start passed was let go by its owner, which startMoved judges, unless the leader may never have had it.
 func (j *Judge) removed(m *Machine, h *Held, l *ledger, old *workload.Shadow) {
 	if l.compacted {
 		return
@@ -92,9 +92,10 @@ func (j *Judge) removed(m *Machine, h *Held, l *ledger, old *workload.Shadow) {
 	if anew {
 		j.c.Kernel.Probe("follower: log begins anew above its end")
 	}
+	isLetGo := !anew && !j.followsOutsider(m, h, l, old)
 	for i := range old.Batches {
 		b := &old.Batches[i]
-		if h.Has(b) || !anew && b.Next <= h.Start {
+		if h.Has(b) || isLetGo && b.Next <= h.Start {
 			continue
 		}
 		j.mustBeKept(m, h, b, "it was cut")
@@ -102,6 +103,15 @@ func (j *Judge) removed(m *Machine, h *Held, l *ledger, old *workload.Shadow) {
 			return
 		}
 	}
+}
+
+// followsOutsider reports whether a log without retention has yet to catch up with a leader from outside the ISR and ELR (R28).
+func (j *Judge) followsOutsider(m *Machine, h *Held, l *ledger, old *workload.Shadow) bool {
+	rec, _ := m.Node.Image().Partition(h.ID.Topic, h.ID.Number)
+	if rec == nil || j.c.Options.RetentionBytes > 0 || !h.Part.IsFollowing() || len(old.Batches) == 0 {
+		return false
+	}
+	return max(old.Batches[len(old.Batches)-1].Epoch, l.inSyncIn[m.ID]) < rec.OutsiderEpoch
 }
 
 // mustBeKept asks the machine's vault for a removed batch.

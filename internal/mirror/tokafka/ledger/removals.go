@@ -38,11 +38,14 @@ func UnlistedNotes(image *meta.Image, v *vault.Vault, node types.BrokerID) (note
 
 // isLostInElection leaves out the partitions that were mirrored then, because the mirror copies their records again.
 func isLostInElection(image *meta.Image, e *vault.Entry) bool {
-	if e.Cause != log.CauseDivergence || e.OrderedBy != log.OrderedByLeader || e.BelowHighWatermark == 0 {
+	rec, _ := image.Partition(e.TopicID, e.Partition)
+	if rec == nil || e.OrderedBy != log.OrderedByLeader {
 		return false
 	}
-	rec, _ := image.Partition(e.TopicID, e.Partition)
-	if rec == nil || rec.IsMirror() {
+	if e.Cause == log.CauseLogStart { // no mirror copies the oldest records again
+		return len(e.Epochs) > 0 && e.Epochs[0].Epoch < rec.OutsiderEpoch
+	}
+	if e.Cause != log.CauseDivergence || e.BelowHighWatermark == 0 || rec.IsMirror() {
 		return false
 	}
 	made := rec.LastPromotion()
