@@ -323,6 +323,7 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 	if err := l.swap(c, first); err != nil {
 		return c.counters, l.fail("swap compacted segments", err)
 	}
+	_ = txnSumKeeper{l}.save() // the next snapshot tries again
 	l.reachesCleaned(c.upTo, l.evidence)
 	if err := l.writeCheckpoints(); err != nil && !errors.Is(err, ErrNoSpace) { // the periodic write follows
 		return c.counters, err

@@ -282,6 +282,7 @@ func (l *Log) dropTail(plan cutPlan, history *epoch.History) (gone []*segment, e
 	l.size -= s.size - cut.size
 	s.size, s.next, s.maxTs, s.maxTsLast, s.firstTs = cut.size, cut.next, cut.maxTs, cut.maxTsLast, cut.firstTs
 	s.entries, s.stamps, s.unindexed, s.aborted = cut.entries, cut.stamps, cut.unindexed, cut.aborted
+	s.txnSum = txnSum{}
 	s.sealed, s.limit = false, 0
 	l.marks.end = plan.at
 	l.marks.high = min(l.marks.high, plan.at)

@@ -37,12 +37,14 @@ type Log struct {
 	headUnsynced bool
 	// unsyncedSnapshots are snapshot files written since the last flush.
 	unsyncedSnapshots []string
-	badSnapshots      []types.Offset // found unreadable since the open began
-	headers           []batch.Header // scratch of an append
-	scratch           batch.Scratch
-	flush             *FlushJob   // begun by StartFlush and not ended; nil if none
-	jobs              []*FlushJob // all that are under way
-	schedule          snapshotSchedule
+	// txnSums is the content of txnSumsFile.
+	txnSums      []txnSum
+	badSnapshots []types.Offset // found unreadable since the open began
+	headers      []batch.Header // scratch of an append
+	scratch      batch.Scratch
+	flush        *FlushJob   // begun by StartFlush and not ended; nil if none
+	jobs         []*FlushJob // all that are under way
+	schedule     snapshotSchedule
 	// untouched says that the folder is as a clean shutdown left it: a close
 	// has nothing to write.
 	untouched  bool

@@ -117,6 +117,9 @@ func (p *opening) run() error {
 	if err := p.loadSegments(names); err != nil {
 		return err
 	}
+	if err := (txnSumKeeper{l}).load(names); err != nil {
+		return err
+	}
 	l.loadDamage(names)
 	if err := p.keepDamagedHead(); err != nil {
 		return err

@@ -241,5 +241,5 @@ func (l *Log) writeSnapshot(state *txn.State, at types.Offset) error {
 	if !slices.Contains(l.unsyncedSnapshots, name) {
 		l.unsyncedSnapshots = append(l.unsyncedSnapshots, name)
 	}
-	return nil
+	return txnSumKeeper{l}.save() // a recovery trusts the indexes below a snapshot
 }

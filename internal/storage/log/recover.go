@@ -329,7 +329,7 @@ func (p *opening) loadSealed(s *segment, next types.Offset) error {
 		if err := s.findLimit(); err != nil {
 			return err
 		}
-		s.aborted, err = loadAborted(p.l.fs, s.path(txnSuffix), next)
+		s.aborted, err = txnSumKeeper{p.l}.loadAborted(s, next)
 		var corrupt *CorruptError
 		if !errors.As(err, &corrupt) {
 			return err

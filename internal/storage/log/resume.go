@@ -68,7 +68,7 @@ func (p *opening) loadBelow(s *segment, end types.Offset) (ok bool, err error) {
 	if !ok || err != nil || s.next != end {
 		return false, err
 	}
-	aborted, err := loadAborted(s.fs, s.path(txnSuffix), math.MaxInt64)
+	aborted, err := txnSumKeeper{p.l}.loadAborted(s, math.MaxInt64)
 	if _, corrupt := errors.AsType[*CorruptError](err); corrupt {
 		return false, nil
 	}
@@ -149,7 +149,7 @@ func (p *opening) loadActive(s *segment) (ok bool, err error) {
 			return false, err
 		}
 	}
-	s.aborted, err = loadAborted(s.fs, s.path(txnSuffix), s.next)
+	s.aborted, err = txnSumKeeper{p.l}.loadAborted(s, s.next)
 	if _, corrupt := errors.AsType[*CorruptError](err); corrupt {
 		return false, nil
 	}

@@ -39,6 +39,7 @@ type segment struct {
 	firstTs   types.Millis // max timestamp of the first batch, -1 if none: the age for segment.ms
 	created   types.Millis
 	aborted   []txn.Aborted
+	txnSum    txnSum // of aborted, as far as sumAborted has got; only the writer uses it
 
 	sealed    bool
 	entries   index[indexEntry]
