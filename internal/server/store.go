@@ -162,7 +162,31 @@ func (b *Broker) openSession(ctx context.Context) (*metadata.Session, error) {
 	if err := checkExposure(ctx, b, exposure.NeedOf(image)); err != nil {
 		return nil, err
 	}
-	return session, b.dirs.CheckMetadata(ctx, b.store, image)
+	if err := b.dirs.CheckMetadata(ctx, b.store, image); err != nil {
+		return nil, err
+	}
+	return session, checkSnapshot(ctx, b, image)
+}
+
+// checkSnapshot stops a node on an external etcd that was restored from a snapshot, until `cluster restore --in-place` has
+// rewritten the cluster's record. A node that has been down since that snapshot has no evidence of its own (R35).
+// Release 0.10.0 did not check this, so a restore counts only after the cluster's upgrade.
+func checkSnapshot(ctx context.Context, b *Broker, image *meta.Image) error {
+	external, isExternal := b.store.(*etcd.Store)
+	cluster, hasCluster := image.Cluster()
+	features, hasFeatures := image.Features()
+	if !isExternal || b.quorum != nil || !hasCluster || !hasFeatures || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		return nil
+	}
+	restoredAfter, err := external.RestoredAfter(ctx)
+	if err != nil {
+		b.logger.Warn("cannot check whether etcd was restored from a snapshot", "err", err) // a proxy may not serve that
+		return nil
+	}
+	if restoredAfter > max(cluster.ModRevision, features.ModRevision) {
+		return explainRollback(fmt.Errorf("%w: etcd was restored from a snapshot", meta.ErrWentBack))
+	}
+	return nil
 }
 
 // refuseHalfRestored stops a node on metadata that has no record of its cluster,

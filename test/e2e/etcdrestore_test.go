@@ -20,7 +20,10 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
+	"tidemark/internal/metastore/backup"
+	"tidemark/internal/metastore/etcd"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -120,6 +123,29 @@ func TestANodeStopsWhenItsEtcdIsRestored(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The node has stopped before the snapshot, so nothing in its directory contradicts the store.
+func TestANodeThatWasDownDoesNotStartOnARestoredEtcd(t *testing.T) {
+	t.Parallel()
+	store := &restorableEtcd{t: t, front: relay.StartLink(t, "")}
+	store.start(t.TempDir())
+	t.Cleanup(func() { store.server.Close() })
+	address := store.front.Addr().String()
+	settings := []harness.Option{harness.WithDir(t.TempDir()), harness.WithSetting("metadata", "etcd://"+address)}
+	b := harness.StartBroker(t, settings...)
+	b.Stop(t)
+	snapshot := store.snapshot(1000) // like a new Raft log, the bump puts the revision above the log's index
+	store.server.Close()
+	store.start(snapshot)
+	if _, err := harness.TryBroker(t, settings...); err == nil || !strings.Contains(err.Error(), "etcd was restored from a snapshot") {
+		t.Fatalf("the start: %v", err)
+	}
+	client, err := etcd.Dial(t.Context(), etcd.DialOptions{Endpoints: []string{address}})
+	must.NoError(t, err)
+	_, err = backup.Recover(t.Context(), client, b.ClusterID(), "restore", 1)
+	must.NoError(t, err, client.Close())
+	harness.StartBroker(t, settings...).Stop(t)
 }
 
 // A node that misses a deletion frees the space only if the store is known to have had the topic.
