@@ -57,10 +57,13 @@ func topicFilter(rec *meta.MirrorRecord) func(topic string) bool {
 
 func expiryRules(b *Broker) expiry.Rules {
 	return expiry.Rules{Image: b.Image, Config: b.cfg, Mirror: func(name string) expiry.Mirror {
-		return b.Mirrors().Observed(name)
+		if s := b.services.Load(); s != nil && s.mirrors != nil { // replicas start before the mirrors do
+			return s.mirrors.Observed(name)
+		}
+		return nil
 	}, CopiedBelow: func(tp types.TopicPartition) types.Offset {
-		if mirrors := b.Mirrors(); mirrors != nil {
-			return mirrors.Returns().CopiedBelow(tp)
+		if s := b.services.Load(); s != nil && s.mirrors != nil {
+			return s.mirrors.Returns().CopiedBelow(tp)
 		}
 		return 0
 	}}
