@@ -2,8 +2,10 @@ package logcopy
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"tidemark/internal/core/meta"
@@ -85,8 +87,8 @@ type Copy struct {
 	inStep  bool         // Written describes Kafka's log
 	padding bool         // Written has not reached the first record
 	cleaned types.Offset // no filler record is left below it
-	// unmatched is the first of the newest transactional records at Kafka whose offsets are empty here, or nil.
-	unmatched *fingerprint
+	// unmatched has the newest transactional batches at Kafka whose offsets are empty here.
+	unmatched []unmatchedBatch
 }
 
 // Position returns the offsets up to which Kafka's log has been written and verified.
@@ -193,33 +195,53 @@ func (c *Copy) matches(theirs, ours *scanner, own writeback.Entry) bool {
 	if own.Kind == writeback.Data {
 		c.Records++
 		c.unmatched = nil
-	} else if entry.Kind == writeback.Data && entry.Transactional && c.unmatched == nil {
-		c.unmatched = new(fingerprintOf(theirs.record()))
+	} else if entry.Kind == writeback.Data && entry.Transactional {
+		c.noteUnmatched(theirs)
 	}
 	return true
+}
+
+// maxUnmatched is far more than the batches that can be in flight behind a marker.
+const maxUnmatched = 1024
+
+// unmatchedBatch is a batch at Kafka, with the first of its records whose offsets are empty here.
+type unmatchedBatch struct {
+	base  types.Offset
+	first fingerprint
+}
+
+func (c *Copy) noteUnmatched(theirs *scanner) {
+	n, base := len(c.unmatched), theirs.header.BaseOffset
+	if n == 0 || c.unmatched[n-1].base != base {
+		c.unmatched = append(c.unmatched[max(0, n+1-maxUnmatched):], unmatchedBatch{base, fingerprintOf(theirs.record())})
+	}
 }
 
 // fingerprint is a record without its offset and headers.
 type fingerprint struct {
 	timestamp  types.Millis
-	key, value string
+	key, value [sha256.Size]byte
 }
 
 func fingerprintOf(r *batch.Record) fingerprint {
-	return fingerprint{r.Timestamp, string(r.Key), string(r.Value)}
+	return fingerprint{r.Timestamp, sha256.Sum256(r.Key), sha256.Sum256(r.Value)}
 }
 
 // checkUnmatched fails if the next record to write is at Kafka already. It has then taken the offset of a rejected marker,
 // and only passes for a removed record because that marker has been removed here since.
 func (c *Copy) checkUnmatched(local Log) error {
-	if c.unmatched == nil || len(c.Verified.Open) == 0 {
+	if len(c.unmatched) == 0 || len(c.Verified.Open) == 0 {
 		return nil
 	}
 	s := scan(local, c.Verified.Next-c.Plan.Map.Shift())
 	for s.next() && s.header.IsControl() {
 		s.consume()
 	}
-	if s.next() && fingerprintOf(s.record()) == *c.unmatched {
+	if !s.next() {
+		return s.err
+	}
+	next := fingerprintOf(s.record())
+	if slices.ContainsFunc(c.unmatched, func(b unmatchedBatch) bool { return b.first == next }) {
 		return &Stop{Mismatch, fmt.Sprintf("Kafka has the record of offset %d here at a lower offset", s.offset())}
 	}
 	return s.err

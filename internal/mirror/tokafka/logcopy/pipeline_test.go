@@ -262,6 +262,21 @@ func TestAMisplacedBatchIsFoundAfterItsMarkerWasRemovedHere(t *testing.T) {
 	}
 }
 
+func TestAMisplacedBatchIsFoundBehindARecordThatWasRemovedHere(t *testing.T) {
+	k, atKafka := newFake(t, nil), new(memoryLog)
+	for _, value := range []string{"a", "x", "b"} {
+		atKafka.data(1, value)
+		if err := copyTo(newCopy(meta.ReturnPartition{}), k, atKafka, atKafka.end); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var stop *Stop
+	local := new(memoryLog).data(1, "a", "", "").data(1, "b").marker(1, batch.Commit)
+	if err := copyTo(newCopy(meta.ReturnPartition{}), k, local, local.end); !errors.As(err, &stop) || k.log().End != 3 {
+		t.Fatalf("the copy continues to %q: %v", k.visible(0), err)
+	}
+}
+
 func TestNoBatchLandsInAGapWhoseFillersWereRejected(t *testing.T) {
 	begun := func() *memoryLog { return new(memoryLog).data(1, "a", "", "") }
 	for name, local := range map[string]*memoryLog{
