@@ -42,7 +42,20 @@ func (d *returnDriver) checkProducerIDs(ctx context.Context) (waiting, err error
 const useUpTime = 10 * time.Second
 
 // useUpProducerIDs takes ids from each broker of a new Kafka until it issues none that a running producer can have.
-func (d *returnDriver) useUpProducerIDs(ctx context.Context) (waiting, err error) {
+func (d *returnDriver) useUpProducerIDs(ctx context.Context) error {
+	for !d.hasUsedUp {
+		waiting, err := d.takeProducerIDs(ctx)
+		if err != nil {
+			return err
+		}
+		d.Progress.Wait(waiting, false)
+		d.hasUsedUp = waiting == nil
+	}
+	return nil
+}
+
+// takeProducerIDs takes ids for at most useUpTime, and returns a reason to wait if old ones are left.
+func (d *returnDriver) takeProducerIDs(ctx context.Context) (waiting, err error) {
 	limit := d.Ret.OldProducerIDs
 	if limit == 0 || outcome.Accepted(d.Ret.Accepted).Has(outcome.OldProducerIDs, "") {
 		return nil, nil

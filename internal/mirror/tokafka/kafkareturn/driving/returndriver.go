@@ -150,6 +150,9 @@ func (d *returnDriver) copy(ctx context.Context) error {
 	if d.needsDelivery() {
 		return d.deliver(ctx)
 	}
+	if err := d.useUpProducerIDs(ctx); err != nil { // the copy's transactional ids must not get old ones either
+		return err
+	}
 	copied, err := d.way.CatchUp(ctx, false)
 	if err != nil {
 		return err
@@ -205,11 +208,8 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 		d.Progress.Wait(open, true)
 		return nil, nil
 	}
-	if !d.hasUsedUp && d.Ret.HandoverAt == 0 {
-		waiting, err := d.useUpProducerIDs(ctx)
-		d.hasUsedUp = waiting == nil && err == nil
-		if !d.hasUsedUp {
-			d.Progress.Wait(waiting, false)
+	if d.Ret.HandoverAt == 0 { // Kafka may have gained a broker during the copy
+		if err := d.useUpProducerIDs(ctx); err != nil {
 			return nil, err
 		}
 	}
