@@ -28,7 +28,7 @@ import (
 // cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
 func (d *returnDriver) cutOver(ctx context.Context) error {
 	if d.mustRepeatHandover() {
-		return d.Update(ctx, cancelCutover)
+		return d.cancelCutover(ctx)
 	}
 	if _, err := d.Run(ctx, tasks.Fence, d.Parts); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		return d.Update(ctx, released.Change)
 	}
 	if d.mustRepeatHandover() {
-		return d.Update(ctx, cancelCutover)
+		return d.cancelCutover(ctx)
 	}
 	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
@@ -129,7 +129,14 @@ func (d *returnDriver) endTransactions(ctx context.Context) error {
 }
 
 // cancelCutover stores the decision to lift the fence. Unlike a halt, it lets the return continue afterwards.
-func cancelCutover(r *meta.Return) { r.FencedAt = 0 }
+// The previous release would misread that decision, so the return halts during an upgrade.
+func (d *returnDriver) cancelCutover(ctx context.Context) error {
+	if d.Env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		return halts.Errorf(meta.HaltTimeout, "a node has restarted or leaders have changed here during the cutover, "+
+			"so producers must repeat the writes that had no response; repeat the command in a minute")
+	}
+	return d.Update(ctx, func(r *meta.Return) { r.FencedAt = 0 })
+}
 
 // reopen lets clients write here again after a cutover has failed.
 func (d *returnDriver) reopen(ctx context.Context) error {
