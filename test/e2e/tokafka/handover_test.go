@@ -168,7 +168,7 @@ func TestAHandoverWaitsForAPausedJavaMemberUnlessItsGroupMoves(t *testing.T) {
 					p.awaitEnd(meta.ReturnDone, "")
 					return
 				}
-				wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltTimeout).Halted}, "fetch again or be stopped: paused")
+				wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltTimeout).Halted}, "or be restarted or stopped: paused")
 			})
 		})
 	}

@@ -82,7 +82,8 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	}
 	switch {
 	case len(awaited) > 0:
-		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", phrase.Names(awaited))
+		d.awaited = fmt.Errorf("these consumers must fetch again from each broker that they have read from, or be restarted or stopped: %s",
+			phrase.Names(awaited))
 	case len(groups.Occupied) > 0:
 		d.awaited = idleAtKafka(groups)
 	case d.removed.mayRejoin(now):
