@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
@@ -48,6 +49,30 @@ func LateGrants(ctx context.Context, kafka source.Writer, carried []acl.Binding)
 		mayBeOwn := b.Principal == acl.Everyone || !own.KnowsPrincipal()
 		return mayBeOwn || b.Resource == acl.Topic && !isClosed[resourceOf(b)]
 	}), nil
+}
+
+// AddRemainingACLs adds the late grants, and any other of a return's ACLs that Kafka lacks. Which grants are late depends on
+// Kafka's state, which may have changed since the others were added.
+func AddRemainingACLs(ctx context.Context, kafka source.Writer, carried []acl.Binding) error {
+	if len(carried) == 0 {
+		return nil
+	}
+	add, err := LateGrants(ctx, kafka, carried)
+	if err != nil {
+		return err
+	}
+	present, err := ACLs(ctx, kafka)
+	switch {
+	case source.CodeOf(err) == errcode.ClusterAuthorizationFailed: // the earlier ACLs have taken that right from the return's user
+	case err != nil:
+		return err
+	default:
+		for _, b := range add { // a broker may still show one that a failed cutover has taken back
+			present[b] = false
+		}
+		add = slices.DeleteFunc(slices.Clone(carried), func(b acl.Binding) bool { return present[b] })
+	}
+	return ChangeACLs(ctx, kafka, add, nil)
 }
 
 // mayAllowEveryone reports whether Kafka sets allow.everyone.if.no.acl.found, whose value it hides, or does not say.

@@ -100,11 +100,7 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 func (d *returnDriver) release(ctx context.Context, offsets []meta.RestoredOffset) (running.Advance, error) {
 	var writing errgroup.Group
 	writing.Go(func() error {
-		grants, err := kafkaaccess.LateGrants(ctx, d.Kafka, d.Ret.ACLs)
-		if err == nil {
-			err = kafkaaccess.ChangeACLs(ctx, d.Kafka, grants, nil)
-		}
-		if err != nil {
+		if err := kafkaaccess.AddRemainingACLs(ctx, d.Kafka, d.Ret.ACLs); err != nil {
 			return err
 		}
 		if err := running.CommitOffsets(ctx, d.Kafka, offsets); err != nil {

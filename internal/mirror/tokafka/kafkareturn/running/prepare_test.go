@@ -8,6 +8,17 @@ import (
 	"tidemark/internal/testkit/mirrortest"
 )
 
+func TestTheCutoverAddsAnACLThatNoLongerCountsAsLate(t *testing.T) {
+	_, _, kafka := mirrortest.CarryingACLs(t)
+	early, late := mirrortest.ACL("t", "User:app", acl.Read, acl.Allow), mirrortest.ACL("t", "User:app", acl.Write, acl.Allow)
+	if err := kafkaaccess.AddRemainingACLs(t.Context(), kafka, []acl.Binding{early, late}); err != nil {
+		t.Fatal(err)
+	}
+	if present, err := kafkaaccess.ACLs(t.Context(), kafka); err != nil || !present[early] || !present[late] {
+		t.Errorf("Kafka has %v: %v", present, err)
+	}
+}
+
 func TestAnInterruptedAttemptsACLsAreCompletedFirst(t *testing.T) {
 	denial, grant := mirrortest.ACL("t", "User:app", acl.Write, acl.Deny), mirrortest.ACL("t", "User:ANONYMOUS", acl.All, acl.Allow)
 	for want, added := range map[int][]acl.Binding{0: nil, 2: {denial}} {
