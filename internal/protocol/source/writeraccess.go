@@ -177,8 +177,17 @@ func (w Writer) RemoveBrokerConfig(ctx context.Context, broker types.BrokerID, k
 
 // TopicACLs lists the ACLs on topics that one broker enforces.
 func (w Writer) TopicACLs(ctx context.Context, broker types.BrokerID) (map[ACL]bool, error) {
+	return w.aclsAt(ctx, broker, kmsg.ACLResourceTypeTopic)
+}
+
+// BrokerACLs lists all ACLs that one broker enforces.
+func (w Writer) BrokerACLs(ctx context.Context, broker types.BrokerID) (map[ACL]bool, error) {
+	return w.aclsAt(ctx, broker, aclAny)
+}
+
+func (w Writer) aclsAt(ctx context.Context, broker types.BrokerID, resource kmsg.ACLResourceType) (map[ACL]bool, error) {
 	resp, err := sendWrite[*kmsg.DescribeACLsResponse](ctx, w, broker,
-		&kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeTopic, ResourcePatternType: aclAny, Operation: aclAny, PermissionType: aclAny})
+		&kmsg.DescribeACLsRequest{ResourceType: resource, ResourcePatternType: aclAny, Operation: aclAny, PermissionType: aclAny})
 	if err != nil {
 		return nil, err
 	}

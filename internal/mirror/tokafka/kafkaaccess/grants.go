@@ -2,11 +2,13 @@ package kafkaaccess
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
@@ -72,7 +74,30 @@ func AddRemainingACLs(ctx context.Context, kafka source.Writer, carried []acl.Bi
 		}
 		add = slices.DeleteFunc(slices.Clone(carried), func(b acl.Binding) bool { return present[b] })
 	}
-	return ChangeACLs(ctx, kafka, add, nil)
+	if err := ChangeACLs(ctx, kafka, add, nil); err != nil || len(add) == 0 {
+		return err
+	}
+	return awaitAtEachBroker(ctx, kafka, add)
+}
+
+// awaitAtEachBroker waits until every live broker enforces ACLs, because clients do not retry after an authorization error.
+func awaitAtEachBroker(ctx context.Context, kafka source.Writer, added []acl.Binding) error {
+	md, err := kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	return source.Overlap(ctx, len(md.Brokers), source.BrokersAtOnce, func(i int) error {
+		return kafkaadmin.Await(ctx, kafkaadmin.IsRefusal, func() error {
+			enforced, err := kafka.BrokerACLs(ctx, md.Brokers[i].ID)
+			switch {
+			case source.CodeOf(err) == errcode.ClusterAuthorizationFailed: // as in ChangeACLs
+				return nil
+			case err == nil && slices.ContainsFunc(added, func(b acl.Binding) bool { return !enforced[aclfence.SourceACL(b)] }):
+				return fmt.Errorf("broker %d of Kafka has not applied the carried ACLs yet", md.Brokers[i].ID)
+			}
+			return err
+		})
+	})
 }
 
 // mayAllowEveryone reports whether Kafka sets allow.everyone.if.no.acl.found, whose value it hides, or does not say.
