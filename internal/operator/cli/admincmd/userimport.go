@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -26,16 +27,20 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}
+	client, err := c.Client()
+	if err != nil {
+		return err
+	}
+	hasSource := found.FromPasswords && isStandby(ctx, client)
+	if !hasSource || isPreviousRelease(ctx, client) { // nothing would try them
+		clear(found.Passwords)
+	}
 	req := console.UserImport{Replace: c.Replace, DryRun: true, FromPasswords: found.FromPasswords}
 	for _, id := range found.IDs() {
 		k := found.Credentials[id]
 		req.Credentials = append(req.Credentials, console.UserCredential{User: id.User, Mechanism: id.Mechanism,
 			Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int32(k.Iterations),
 			Password: found.Passwords[id.User]})
-	}
-	client, err := c.Client()
-	if err != nil {
-		return err
 	}
 	// The dry run validates every credential before any is stored.
 	done, err := client.ImportUsers(ctx, req)
@@ -55,7 +60,7 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintf(s.Err, "warning: existing credentials kept: %d; their passwords may differ from the imported ones, and --replace overwrites them\n", kept)
 	}
 	isUnconfirmed := func(u console.ImportedUser) bool { return !u.Confirmed }
-	if found.FromPasswords && slices.ContainsFunc(done.Users, isUnconfirmed) && isStandby(ctx, client) {
+	if hasSource && slices.ContainsFunc(done.Users, isUnconfirmed) {
 		fmt.Fprintln(s.Err, "note: the standby cannot compare some passwords with the source's, which is down or does not know "+
 			"those users by SCRAM, so one that the source has already replaced works here")
 	}
@@ -63,6 +68,12 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintln(s.Err, "dry run: nothing was changed")
 	}
 	return c.Print(s.Out, done, func() cmdenv.Table { return table })
+}
+
+// isPreviousRelease reports whether the node is known to reject a request with passwords.
+func isPreviousRelease(ctx context.Context, client *console.Client) bool {
+	cluster, err := client.Cluster(ctx)
+	return err == nil && cluster.Supported[meta.FeatureMetadata].Max < meta.LevelLatest
 }
 
 // isStandby reports whether a mirror has not failed over, or the mirrors cannot be listed.
