@@ -70,6 +70,9 @@ func leadersOf(t *source.Topic) string {
 func (g *Syncer) wereDeleted(ctx context.Context, missing map[string]missingOffsets) bool {
 	now := g.describeOffsetsTopic(ctx)
 	for _, m := range missing {
+		if m.share { // Kafka stores its start offsets in another topic
+			return false
+		}
 		for _, seenAt := range m.seenAt {
 			if seenAt < now.since {
 				return false
