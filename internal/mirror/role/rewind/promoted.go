@@ -85,7 +85,9 @@ func (s *Service) considerPromoted(plan *setback.Plan, own *meta.MirrorRecord, f
 func completeAt(made *meta.PromotionRecord, tp types.TopicPartition, found surveyed, earlier ...setback.Progress) types.Millis {
 	at := max(made.CompleteAt, found.tails[tp].Absent)
 	for _, p := range earlier {
-		at = max(at, p.NoTail[tp.Topic])
+		if checkedAt := p.NoTail[tp.Topic]; checkedAt > made.At { // an earlier check has left this partition out
+			at = max(at, checkedAt)
+		}
 	}
 	return at
 }
