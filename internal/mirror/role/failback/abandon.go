@@ -1,6 +1,7 @@
 package failback
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -30,11 +31,12 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	// Also an order that names none is for the present one: a broker may hear of it late.
 	present := svc.env.StartOf(name)
 	list, err := svc.peers.Everywhere(ctx, peer.OpAbandon, peer.OrderRequest(status.FailoverOrder{Topics: topics, StartID: start}, name, present), peer.OperationTimeout)
-	if err == nil {
-		err = svc.restoreOffsets(ctx, name, list)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w; run the command again to continue", name, err)
+	}
+	restored, unrestored := svc.restoreOffsets(ctx, name, list)
+	if unrestored != nil {
+		unrestored = fmt.Errorf("mirror %s: %w; run the command again to continue", name, unrestored)
 	}
 	var words, refused []string
 	for _, o := range list {
@@ -45,6 +47,10 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 		}
 	}
 	switch {
+	case len(list) == 0 && unrestored != nil:
+		return nil, unrestored
+	case len(list) == 0 && restored:
+		return []string{"the groups have their offsets back"}, nil
 	case len(list) == 0 && svc.isAbandoned(name, start, topics):
 		return []string{fmt.Sprintf("generation %s was already abandoned; nothing was changed", start)}, nil
 	case len(list) == 0:
@@ -61,7 +67,7 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 			return nil
 		})
 	}
-	return words, err
+	return words, cmp.Or(err, unrestored)
 }
 
 // abandonHere undoes the failback of the partitions led here. It waits for a failback that works

@@ -56,11 +56,11 @@ func selectOffsets(all meta.LoweredOffsets, keep func(types.TopicPartition) bool
 }
 
 // restoreOffsets gives the groups their offsets back in the partitions that have been abandoned, now or by an earlier request.
-func (svc *Service) restoreOffsets(ctx context.Context, name string, outcomes []peer.Outcome) error {
+func (svc *Service) restoreOffsets(ctx context.Context, name string, outcomes []peer.Outcome) (wereDue bool, err error) {
 	image, abandoned := svc.env.Node.Image(), map[types.TopicPartition]bool{}
 	e, exists := image.Mirror(name)
 	if !exists {
-		return nil
+		return false, nil
 	}
 	for _, o := range outcomes {
 		abandoned[o.TopicPartition] = o.Reason == ""
@@ -70,7 +70,7 @@ func (svc *Service) restoreOffsets(ctx context.Context, name string, outcomes []
 		return abandoned[tp] || p != nil && p.Writable && p.Mirror != nil && p.Mirror.Name == name && p.Mirror.Reason == core.Abandoned
 	})
 	if len(due) == 0 {
-		return nil
+		return false, nil
 	}
 	done, err := opRaiseOffsets.Everywhere(ctx, svc.peers, name, due)
 	missing := byGroup(due)
@@ -78,10 +78,10 @@ func (svc *Service) restoreOffsets(ctx context.Context, name string, outcomes []
 		delete(missing, group)
 	}
 	if len(missing) > 0 {
-		return errors.Join(fmt.Errorf("no coordinator has restored the offsets of %s yet",
+		return true, errors.Join(fmt.Errorf("no coordinator has restored the offsets of %s yet",
 			phrase.Names(slices.Collect(maps.Keys(missing)))), err)
 	}
-	return svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+	return true, svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		rec.LoweredOffsets = selectOffsets(rec.LoweredOffsets, func(tp types.TopicPartition) bool {
 			return due[tp.Topic][tp.Partition] == nil
 		})
