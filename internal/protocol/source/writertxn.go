@@ -66,6 +66,9 @@ type Transactor struct {
 // IsOngoing reports whether the last description showed an undecided transaction.
 func (t *Transactor) IsOngoing() bool { return t.State == "Ongoing" }
 
+// IsAborted reports whether the last description showed a transaction that the coordinator has decided to abort.
+func (t *Transactor) IsAborted() bool { return t.State == "PrepareAbort" || t.State == "CompleteAbort" }
+
 // FindTransactor finds the coordinator of a copy's transactional id. DescribeTransactor fills in the rest.
 func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, error) {
 	resp, err := sendWrite[*kmsg.FindCoordinatorResponse](ctx, w, types.NoBroker, &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorType: 1})

@@ -1,6 +1,7 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -59,14 +60,16 @@ func (s *sides) abortAtKafka(ctx context.Context, producers map[types.ProducerID
 	failures := make([]error, len(open)) // one denied id must not hold up the others
 	err = source.Overlap(ctx, len(open), source.RequestsAtOnce, func(i int) error {
 		failures[i] = kafka.AbortTransactor(ctx, open[i])
+		if failures[i] == nil { // the response is the same if its producer has just committed it
+			failures[i] = kafka.DescribeTransactor(ctx, open[i])
+		}
 		return nil
 	})
 	for i, t := range open {
-		if failures[i] == nil {
+		if failures[i] == nil && t.IsAborted() {
 			s.aborted = append(s.aborted, t.Name)
-		} else if err == nil {
-			err = failures[i]
 		}
+		err = cmp.Or(err, failures[i])
 	}
 	return err
 }

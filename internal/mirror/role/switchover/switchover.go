@@ -567,7 +567,7 @@ func (s *sides) unstill(earlier, ends map[types.TopicPartition]types.Offset) err
 		why += ", including transactional ones: an open transaction ends after transaction.timeout.ms, or with kafka-transactions abort there"
 		if s.isCut() && !s.hasACLFence() {
 			why += "; the switchover aborts it itself if the mirror's user has Read on __transaction_state and Describe on the " +
-				"transactional ids, and the user of --admin-config has Write on them"
+				"transactional ids, and the user of --admin-config, or else the mirror's, has Write on them"
 		}
 		if s.abortErr != nil {
 			why += ": " + s.abortErr.Error()

@@ -163,7 +163,8 @@ func (s *sides) openAsKnown(ctx context.Context) []note.Note {
 		head += "any still open when the source is fenced are aborted. The switchover waits for those of two-phase producers such as Flink."
 	case s.willCut() && !s.hasACLFence():
 		head += "any still open at the cut are aborted at Kafka, except those of two-phase producers such as Flink. " +
-			"Without Describe and Write on their transactional ids, the switchover waits until they time out."
+			"Without Describe and Write on their transactional ids, and Read on __transaction_state, " +
+			"the switchover waits until they time out."
 	default:
 		return kind.For(head + "the switchover waits until these end or time out.")
 	}
