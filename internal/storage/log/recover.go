@@ -503,6 +503,9 @@ func (l *Log) rebuildAborted(s *segment, f vfs.File) ([]txn.Aborted, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := l.replayInto(state, s.base, func(*segment, txn.Aborted) {}); isReadError(err) { // the snapshot may be older
+		return nil, err
+	}
 	var out []txn.Aborted
 	_, err = replay(f, 0, s.size, state, func(a txn.Aborted) { out = append(out, a) })
 	return out, err
