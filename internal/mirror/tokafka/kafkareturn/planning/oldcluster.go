@@ -44,7 +44,10 @@ func findUnfenced(ctx context.Context, g *gatherer) error {
 		return at.Code == source.CodeUnknownTopicOrPartition || sizefence.IsIntact(at) || planrecord.Has(f.Mirror.Fenced, name)
 	})
 	if rec.SwitchedOver != rec.StartID && len(f.Mirror.Unfenced) == 0 { // a switchover has ended them, or kept them open here
-		f.Mirror.Uncommitted = withOpenTransactions(ctx, old, g.topics)
+		f.Mirror.Uncommitted, err = withOpenTransactions(ctx, old, g.topics)
+	}
+	if err != nil && !kafkaadmin.IsRefusal(err) { // SaveOldTail reports a denial
+		return fmt.Errorf("cannot look for open transactions at the old cluster: %w; try again, or add --no-fence if it is lost", err)
 	}
 	return ctx.Err()
 }
@@ -72,14 +75,13 @@ func (svc *Service) CheckOldFenced(ctx context.Context, rec *meta.MirrorRecord, 
 		rec.Name, phrase.Names(g.facts.Mirror.Unfenced), status.ErrState)
 }
 
-// withOpenTransactions returns nothing if the topics cannot be read, which SaveOldTail then reports.
-func withOpenTransactions(ctx context.Context, old source.Writer, topics []string) []string {
+func withOpenTransactions(ctx context.Context, old source.Writer, topics []string) ([]string, error) {
 	view, err := kafkastate.ReadView(ctx, old, topics)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	_, open, _ := view.SpansAndOpen(ctx, old, topics)
-	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !open[name] })
+	_, open, err := view.SpansAndOpen(ctx, old, topics)
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !open[name] }), err
 }
 
 func hasFencedItself(rec *meta.MirrorRecord) bool {
