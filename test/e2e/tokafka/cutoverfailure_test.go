@@ -36,6 +36,22 @@ func TestACutoverIsRepeatedAfterANodeHasFailed(t *testing.T) {
 	})
 }
 
+func TestProducersGetTimeToRetryIfANodeFailedBeforeTheReturn(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.here.replicas = 3
+		p.stayWithOrders(nil)
+		p.others[1].stop()
+		await(t, "the replica has left the ISR", func() bool { return len(p.ordersPartition().ISR) == 2 })
+		began := time.Now()
+		p.startReturn(status.ReturnRequest{MoveClients: true})
+		p.awaitEnd(meta.ReturnDone, "")
+		if took := time.Since(began); took < 30*time.Second { // in virtual time
+			t.Errorf("the cutover came after %s, within a producer's request timeout", took)
+		}
+		p.others[1].start()
+	})
+}
+
 func TestAReturnNamesTheNodeWhoseVaultDiskHasFailed(t *testing.T) {
 	inBubble(t, layout{here: map[string]string{"vault.dir": "/vault", "mirror.watch.source.ms": "-1"}}, func(t *testing.T, p *pair) {
 		disk := faultfs.New(p.here.disk)

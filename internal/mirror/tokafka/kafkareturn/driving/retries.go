@@ -25,7 +25,7 @@ type leaderWatch struct {
 }
 
 // watchLeaders returns retriedAt, or 0 if Kafka would recognize a retry. Taking a return over from another process counts
-// as a change.
+// as a change, and so does a replica that is out of sync at its start, because that may be a leader which has just failed.
 func (d *returnDriver) watchLeaders() types.Millis {
 	if returnway.Of(d.Ret).KeepsBatches {
 		return 0
@@ -38,7 +38,8 @@ func (d *returnDriver) watchLeaders() types.Millis {
 	for _, p := range d.Parts {
 		if rec, _ := image.Partition(p.ID, p.Partition); rec != nil {
 			earlier, wasKnown := w.leaders[p.TopicPartition]
-			hasChanged = hasChanged || wasKnown && earlier != rec.LeaderBrokerEpoch
+			mayHaveFailed := w.leaders == nil && len(rec.ISR) < len(rec.Replicas)
+			hasChanged = hasChanged || mayHaveFailed || wasKnown && earlier != rec.LeaderBrokerEpoch
 			present[p.TopicPartition] = rec.LeaderBrokerEpoch
 		}
 	}
