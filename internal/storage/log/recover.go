@@ -503,7 +503,14 @@ func (l *Log) rebuildAborted(s *segment, f vfs.File) ([]txn.Aborted, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.replayInto(state, s.base, func(*segment, txn.Aborted) {}); isReadError(err) { // the snapshot may be older
+	from := state.End() // the snapshot may be older
+	_, err = l.replayInto(state, s.base, func(*segment, txn.Aborted) {})
+	for _, earlier := range l.segs {
+		if earlier.next > from && earlier.base < s.base {
+			earlier.closeFiles()
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	var out []txn.Aborted
