@@ -34,12 +34,12 @@ func Merge(r, plan *meta.Return) {
 	}), planrecord.CompareOffsets)
 	mergeDeletions(r, plan.Deletions)
 
-	var shared []acl.Binding
+	var shared, revoked []acl.Binding
 	if plan.Following != nil {
-		shared = plan.Following.SharedACLs
+		shared, revoked = plan.Following.SharedACLs, plan.Following.Amendment.Revoked
 	}
 	planned := union(plan.ACLs, shared, acl.Compare)
-	pending.Revoked = without(union(r.ACLs, r.Following.SharedACLs, acl.Compare), func(b acl.Binding) bool {
+	pending.Revoked = without(union(r.ACLs, revoked, acl.Compare), func(b acl.Binding) bool {
 		_, isPlanned := slices.BinarySearchFunc(planned, b, acl.Compare)
 		return isPlanned
 	})

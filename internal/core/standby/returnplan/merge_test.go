@@ -22,28 +22,25 @@ func TestAdviceForTwoTailsOfATopic(t *testing.T) {
 	}
 }
 
-func TestAFollowerLosesAnACLThatItAlreadyHad(t *testing.T) {
-	kept, revoked := acl.Binding{Principal: "User:kept"}, acl.Binding{Principal: "User:revoked"}
-	stored := &meta.Return{IsFollower: true, Following: &meta.Following{SharedACLs: []acl.Binding{kept, revoked}}}
-	Merge(stored, &meta.Return{Following: &meta.Following{SharedACLs: []acl.Binding{kept}}})
-	if got := stored.Following.Amendment; got.Phase != meta.ReturnPreparing || !slices.Equal(got.Revoked, []acl.Binding{revoked}) {
-		t.Errorf("the amendment is %+v", got)
-	}
-}
-
 func TestOnlyARevocationTakesAnACLFromAFollower(t *testing.T) {
 	grant := func(principal string) acl.Binding {
 		return acl.Binding{Resource: acl.Topic, Permission: acl.Allow, Principal: principal}
 	}
-	excluded, kept, revoked, admins := grant("User:excluded"), grant("User:kept"), grant("User:revoked"), grant("User:admin")
-	earlier := []acl.Binding{excluded, kept, revoked}
-	security := Security{ACLs: []ACL{{Binding: admins}, {Binding: kept}}}
-	security.KafkaACLs.Items = []ACL{{Binding: admins}, {Binding: excluded, IsExcluded: true}, {Binding: kept}, {Binding: revoked}}
-	if got := SharedACLs(security, admins.Principal, earlier); !slices.Equal(got, []acl.Binding{excluded, kept}) {
-		t.Errorf("the shared ACLs are %v", got)
-	}
-	security.KafkaACLs = Listing[ACL]{Unread: true}
-	if got := SharedACLs(security, admins.Principal, earlier); !slices.Equal(got, earlier) {
-		t.Errorf("without Kafka's list, the shared ACLs are %v", got)
+	admins, excluded, kept, revoked := grant("User:admin"), grant("User:excluded"), grant("User:kept"), grant("User:revoked")
+	earlier := []acl.Binding{admins, excluded, kept, revoked}
+	listed := Listing[ACL]{Items: []ACL{{Binding: admins}, {Binding: excluded, IsExcluded: true}, {Binding: kept}, {Binding: revoked}}}
+	for _, c := range []struct {
+		atKafka         Listing[ACL]
+		shared, deleted []acl.Binding
+	}{{listed, []acl.Binding{kept}, []acl.Binding{revoked}}, {Listing[ACL]{Unread: true}, earlier, nil}} {
+		stored, plan := &meta.Return{IsFollower: true, Following: &meta.Following{SharedACLs: earlier}}, &meta.Following{}
+		security := Security{ACLs: []ACL{{Binding: kept}}, KafkaACLs: c.atKafka}
+		plan.SharedACLs, plan.Amendment.Revoked = SharedACLs(security, admins.Principal, earlier)
+		Merge(stored, &meta.Return{Following: plan})
+		got := stored.Following
+		isPreparing := got.Amendment.Phase == meta.ReturnPreparing
+		if !slices.Equal(got.SharedACLs, c.shared) || !slices.Equal(got.Amendment.Revoked, c.deleted) || isPreparing != (c.deleted != nil) {
+			t.Errorf("with %+v at Kafka: %+v", c.atKafka, got)
+		}
 	}
 }

@@ -276,25 +276,27 @@ func differentTopics(p *Planning) []returnapi.Difference {
 	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
 }
 
-// SharedACLs returns the mirrored ACLs that Kafka has without a return, sorted. It leaves out those that its brokers or the
-// return's user may need. An earlier one leaves the list, and is then deleted at Kafka, only if the source has revoked it.
-func SharedACLs(security Security, user string, earlier []acl.Binding) (shared []acl.Binding) {
+// SharedACLs returns the mirrored ACLs that Kafka has without a return, and the earlier ones that the source has revoked.
+// Both are sorted, and leave out those that Kafka's brokers or the return's user may need.
+func SharedACLs(security Security, user string, earlier []acl.Binding) (shared, revoked []acl.Binding) {
 	if security.KafkaACLs.Unread {
-		return earlier
+		return earlier, nil
 	}
-	here, wasShared := map[acl.Binding]bool{}, map[acl.Binding]bool{}
+	isForeign := map[acl.Binding]bool{}
 	for _, a := range security.ACLs {
-		here[a.Binding] = !a.IsForeign
-	}
-	for _, b := range earlier {
-		wasShared[b] = true
+		isForeign[a.Binding] = a.IsForeign
 	}
 	for _, a := range security.KafkaACLs.Items {
 		mayBeNeeded := a.Permission == acl.Allow && a.Principal == user || outcome.RemovesBrokerGrant([]acl.Binding{a.Binding})
-		if a.IsExcluded && wasShared[a.Binding] || !a.IsExcluded && here[a.Binding] && !mayBeNeeded {
+		_, wasShared := slices.BinarySearchFunc(earlier, a.Binding, acl.Compare)
+		foreign, isHere := isForeign[a.Binding]
+		switch {
+		case a.IsExcluded || mayBeNeeded || foreign:
+		case isHere:
 			shared = append(shared, a.Binding)
+		case wasShared:
+			revoked = append(revoked, a.Binding)
 		}
 	}
-	slices.SortFunc(shared, acl.Compare)
-	return shared
+	return shared, revoked
 }

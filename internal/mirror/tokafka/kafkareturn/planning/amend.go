@@ -28,10 +28,11 @@ func (g *gatherer) stamp(result returnplan.Result) {
 	}
 	if ret.IsFollower {
 		var earlier []acl.Binding
-		if g.ret.Following != nil {
+		if g.facts.Running != nil {
 			earlier = g.ret.Following.SharedACLs
 		}
-		ret.Following.SharedACLs = returnplan.SharedACLs(g.facts.Security, g.facts.Kafka.User.Principal, earlier)
+		f := ret.Following
+		f.SharedACLs, f.Amendment.Revoked = returnplan.SharedACLs(g.facts.Security, g.facts.Kafka.User.Principal, earlier)
 	}
 	following.Stamp(ret, g.image, g.rec)
 	for i, t := range ret.Topics {
