@@ -1,8 +1,8 @@
 package failback
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"tidemark/internal/core/meta"
@@ -34,10 +34,6 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w; run the command again to continue", name, err)
 	}
-	restored, unrestored := svc.restoreOffsets(ctx, name, list)
-	if unrestored != nil {
-		unrestored = fmt.Errorf("mirror %s: %w; run the command again to continue", name, unrestored)
-	}
 	var words, refused []string
 	for _, o := range list {
 		if o.Reason != "" {
@@ -46,18 +42,7 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 			words = append(words, fmt.Sprintf("%s: %s", o.TopicPartition, o.Detail))
 		}
 	}
-	switch {
-	case len(list) == 0 && unrestored != nil:
-		return nil, unrestored
-	case len(list) == 0 && restored:
-		return []string{"the groups have their offsets back"}, nil
-	case len(list) == 0 && svc.isAbandoned(name, start, topics):
-		return []string{fmt.Sprintf("generation %s was already abandoned; nothing was changed", start)}, nil
-	case len(list) == 0:
-		return nil, fmt.Errorf("mirror %s: no failback is in progress: %w", name, status.ErrState)
-	case len(refused) > 0:
-		return words, fmt.Errorf("mirror %s: %d partitions were rejected: %s: %w", name, len(refused), refused[0], status.ErrRefusedParts)
-	case len(topics) == 0:
+	if len(list) > 0 && len(refused) == 0 && len(topics) == 0 {
 		// Nothing is to be started again behind the operator's back.
 		err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 			if err := host.IsPresent(rec, present); err != nil {
@@ -67,7 +52,21 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 			return nil
 		})
 	}
-	return words, cmp.Or(err, unrestored)
+	restored, unrestored := svc.restoreOffsets(ctx, name, list)
+	switch {
+	case len(refused) > 0:
+		err = fmt.Errorf("mirror %s: %d partitions were rejected: %s: %w", name, len(refused), refused[0], status.ErrRefusedParts)
+		return words, errors.Join(err, unrestored)
+	case unrestored != nil:
+		return words, errors.Join(err, fmt.Errorf("mirror %s: %w; run the command again to continue", name, unrestored))
+	case len(list) == 0 && restored:
+		return []string{"the groups have their offsets back"}, nil
+	case len(list) == 0 && svc.isAbandoned(name, start, topics):
+		return []string{fmt.Sprintf("generation %s was already abandoned; nothing was changed", start)}, nil
+	case len(list) == 0:
+		return nil, fmt.Errorf("mirror %s: no failback is in progress: %w", name, status.ErrState)
+	}
+	return words, err
 }
 
 // abandonHere undoes the failback of the partitions led here. It waits for a failback that works
