@@ -61,6 +61,17 @@ type position struct {
 	isFed, isChecked bool
 }
 
+// precedes orders replicas by their log ends, with the unchecked ones first.
+func (at *position) precedes(other *position) bool {
+	switch {
+	case at.Offset != other.Offset:
+		return at.Offset < other.Offset
+	case at.isChecked != other.isChecked:
+		return other.isChecked
+	}
+	return at.LastEpoch < other.LastEpoch
+}
+
 func newFeed() feed {
 	return feed{positions: map[types.BrokerID]*position{}, leader: types.NoBroker, epoch: types.NoLeaderEpoch}
 }
@@ -112,11 +123,16 @@ func (f *feed) hasDeletedRecords() bool {
 // begins there again, so that the standby decides.
 func (f *feed) place() {
 	var lowest *position
+	isStillDiverged := false
 	for _, at := range f.positions {
 		f.check(at)
-		if at.isFed && (lowest == nil || at.Offset < lowest.Offset || at.Offset == lowest.Offset && !at.isChecked) {
+		if at.isFed && (lowest == nil || at.precedes(lowest)) {
 			lowest = at
 		}
+		isStillDiverged = isStillDiverged || logEnd{at.Offset, at.LastEpoch} == f.diverged
+	}
+	if !isStillDiverged {
+		f.divergedAt = time.Time{}
 	}
 	switch w := f.window; {
 	case lowest == nil:
