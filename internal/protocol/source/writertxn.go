@@ -69,6 +69,11 @@ func (t *Transactor) IsOngoing() bool { return t.State == "Ongoing" }
 // IsAborted reports whether the last description showed a transaction that the coordinator has decided to abort.
 func (t *Transactor) IsAborted() bool { return t.State == "PrepareAbort" || t.State == "CompleteAbort" }
 
+// IsCommitted is IsAborted for a commit.
+func (t *Transactor) IsCommitted() bool {
+	return t.State == "PrepareCommit" || t.State == "CompleteCommit"
+}
+
 // FindTransactor finds the coordinator of a copy's transactional id. DescribeTransactor fills in the rest.
 func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, error) {
 	resp, err := sendWrite[*kmsg.FindCoordinatorResponse](ctx, w, types.NoBroker, &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorType: 1})

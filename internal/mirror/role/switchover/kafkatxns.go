@@ -61,15 +61,19 @@ func (s *sides) abortAtKafka(ctx context.Context, producers map[types.ProducerID
 	err = source.Overlap(ctx, len(open), source.RequestsAtOnce, func(i int) error {
 		failures[i] = kafka.AbortTransactor(ctx, open[i])
 		if failures[i] == nil { // the response is the same if its producer has just committed it
-			failures[i] = kafka.DescribeTransactor(ctx, open[i])
+			_ = kafka.DescribeTransactor(ctx, open[i]) // the outcome then stays unknown
 		}
 		return nil
 	})
 	for i, t := range open {
-		if failures[i] == nil && t.IsAborted() {
+		switch {
+		case failures[i] != nil:
+			err = cmp.Or(err, failures[i])
+		case t.IsAborted():
 			s.aborted = append(s.aborted, t.Name)
+		case !t.IsCommitted():
+			s.aborted = append(s.aborted, t.Name+" (unless its producer has just committed it)")
 		}
-		err = cmp.Or(err, failures[i])
 	}
 	return err
 }
