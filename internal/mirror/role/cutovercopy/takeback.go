@@ -53,11 +53,13 @@ func (s *Service) retry(ctx context.Context, step func() error) error {
 func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact) error) ([]note.Note, error) {
 	if e, exists := s.Env.Node.Image().Mirror(scope.Mirror); exists && endsReturn(e.Record, scope) { // that cannot be undone either
 		_, impact, _, err := s.Preview(ctx, scope)
-		if err == nil && len(impact.Pending) > 0 {
-			err = accept(impact)
-		}
 		if err != nil {
-			return nil, err
+			return nil, cannotTakeBack(scope, err)
+		}
+		if len(impact.Pending) > 0 {
+			if err := accept(impact); err != nil {
+				return nil, err
+			}
 		}
 	}
 	notes, err := s.endReturn(ctx, scope)
@@ -96,10 +98,14 @@ func (s *Service) TakeBack(ctx context.Context, scope Scope, accept func(Impact)
 		err = s.retry(ctx, func() error { return r.run(ctx) })
 	}
 	if err != nil {
-		return nil, fmt.Errorf("mirror %s: cannot take back the topics that it has not copied from Kafka again: %w: %w; "+
-			"fix that and repeat the command, or select other topics with --topic", scope.Mirror, err, status.ErrState)
+		return nil, cannotTakeBack(scope, err)
 	}
 	return slices.Concat(notes, describeTaken(r.copies, "were"), r.findings(), describeNew(d.Unknown, r.skips), d.findings()), nil
+}
+
+func cannotTakeBack(scope Scope, cause error) error {
+	return fmt.Errorf("mirror %s: cannot take back the topics that it has not copied from Kafka again: %w: %w; "+
+		"fix that and repeat the command, or select other topics with --topic", scope.Mirror, cause, status.ErrState)
 }
 
 // reopen lifts the return's fence from topics that cannot go back to their cutover.
