@@ -109,12 +109,12 @@ var weightless = map[reflect.Type]string{
 		CopyOnly TimeoutMs Force Direct Pipelined LiftFence Prepared Delivered Settings Earlier Unreplayed GroupEffects
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
 		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder
-		Users Following Guest OldProducerIDs`,
+		Users Following Guest OldProducerIDs IsFollower`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
 		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver
 		OriginalTail Basis ReplacesMirrored`,
 	reflect.TypeFor[meta.ReturnPartition](): `ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch PlainFillers
-		Assignment ProvedIn ProvedBy KafkaStart ExpiredBelow`,
+		Assignment ProvedIn ProvedBy KafkaStart ExpiredBelow Logs`,
 	reflect.TypeFor[meta.Deletions](): "Offsets Groups ACLs",
 }
 
