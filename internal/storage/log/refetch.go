@@ -253,6 +253,5 @@ func (l *Log) installRefetch(r *Refetch, fresh []*segment, history *epoch.Histor
 	}
 	l.marks.start, l.history, l.producers = r.From, history, cmp.Or(r.producers, l.producers)
 	l.settle()
-	_ = txnSumKeeper{l}.save() // the next snapshot tries again
 	return nil
 }
