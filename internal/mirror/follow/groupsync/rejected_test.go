@@ -36,13 +36,13 @@ func (g *recordingGroups) SyncOffsetsWithin(_ context.Context, _ string, list []
 	return coordinator.SyncResult{Applied: list}, nil
 }
 
-// A failback that was rejected or abandoned leaves pending offsets, and a later failover repeats the old promotion.
+// A later failover can repeat an old promotion, which must not write what has become pending since.
 func TestAPromotionWritesOnlyOffsetsThatWerePendingBeforeIt(t *testing.T) {
 	const pendingIn = 20
 	for promotedIn, want := range map[types.LeaderEpoch][]types.Offset{0: {5}, pendingIn - 1: nil, pendingIn + 1: {5}} {
 		n, groups, tp := replicaNode{mirrortest.NewNode(t, 1)}, &recordingGroups{}, types.TopicPartition{Topic: "t"}
 		n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
-		fence := n.To(t, 0, meta.MirrorStarting)
+		fence := n.To(t, 0, meta.MirrorMirroring)
 		fence.Record.LeaderEpoch = pendingIn
 		n.Write(t, fence)
 		env := mirrortest.NewEnv(t, host.Options{Node: n, Groups: groups})
