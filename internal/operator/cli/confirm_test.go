@@ -83,6 +83,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f("archive.url is not set", "archive", "rebuild", "--restore-retention")
 	f("--ports names too few", "kafka", "convert", "--kafka-version", "4.4", "--ports", fmt.Sprint(n.Broker.Endpoints()[0].Port))
 	f("it has no meta.properties", "kafka", "truncate", "held", "--log-dirs", t.TempDir())
+	f("junk", "kafka", "follow", "held", "--broker-config", junk)
 	f("no such archive", "archive", "prune", "file://"+t.TempDir())
 
 	parser := parserOf(t)
