@@ -92,7 +92,7 @@ func TestANewTopicKeepsItsPartOfATransactionOnlyWithAPlan(t *testing.T) {
 
 func TestConsumersWaitForTheirPositionsWhileATopicGoesBack(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.returnWithOneBehind(func(topic string) { p.kafka.produce(topic, strings.Repeat("x", 500_000)) })
+		p.returnWithOneBehind(func(topic string) { p.kafka.produce(topic, strings.Repeat("x", 300_000)) })
 		p.silenceKafka()
 		p.fillDisk(100_000) // the vault has no room for the newer record
 		order := status.FailoverOrder{GroupsAhead: status.GroupsSkip}
@@ -146,6 +146,9 @@ func (p *pair) beginMirroring(tp types.TopicPartition) {
 	next := rec.Clone()
 	next.Fence, next.LeaderEpoch, next.Mirror.State, next.Mirror.WasWritable = nil, rec.LeaderEpoch+1, meta.MirrorLogAlignment, true
 	put := meta.Put(image.Keys().Partition(topic.ID, tp.Partition), next.Encode())
-	_, err := p.here.Commit(p.t.Context(), meta.Plan{Why: "test", Then: []meta.Op{put}})
+	started := *p.record()
+	started.Want = meta.WantRunning // a stopped mirror would promote the partition again
+	start := meta.Put(image.Keys().Mirror(mirror), started.Encode())
+	_, err := p.here.Commit(p.t.Context(), meta.Plan{Why: "test", Then: []meta.Op{start, put}})
 	check(p.t, err)
 }
