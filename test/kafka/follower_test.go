@@ -214,7 +214,7 @@ func (f *followerCase) abort() {
 func (f *followerCase) failover() {
 	other := f.name + ".other"
 	f.seed([]int32{1})
-	f.create(other, 1, []int32{2}, "cleanup.policy=compact")
+	f.create(other, 1, []int32{2}, "cleanup.policy=compact", "min.compaction.lag.ms=3600000") // or the files would differ
 	must.NoError(f.t, f.begin(f.source, "committed").EndTransaction(f.ctx, kgo.TryCommit))
 	f.startMirror()
 	f.awaitStandby(f.source, f.topic, other)
