@@ -105,7 +105,8 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 	ret.StartedAt = svc.env.Node.Now()
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		failedOver := op == restoring && now.Want == meta.WantStopped
-		if now.StartID != rec.StartID || failedOver || now.WithFollower().Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
+		isWriting := now.WithFollower().Writing() != nil
+		if now.StartID != rec.StartID || failedOver || isWriting || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
 		if planning.IsOutdated(before, svc.env.Node.Image()) {

@@ -26,7 +26,8 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	differs := func(topics []string, modes ...string) bool {
 		return slices.ContainsFunc(topics, func(name string) bool {
 			t := ret.Topic(name)
-			return name != planrecord.AllTopics && (t == nil || modes != nil && !slices.Contains(modes, t.Mode) && t.Mode != meta.ModeCreate)
+			return name != planrecord.AllTopics &&
+				(t == nil || modes != nil && !slices.Contains(modes, t.Mode) && t.Mode != meta.ModeCreate)
 		})
 	}
 	needsGuestFlag := !ret.Committed() && !ret.IsFollower // a follower's guest is another process
@@ -146,7 +147,8 @@ func (svc *Service) checkRestore(rec *meta.MirrorRecord, q status.SourceRestoreR
 	if follows != nil {
 		follows = fmt.Errorf("%w: %w; restore a copy here, without --to-source", follows, status.ErrState)
 	}
-	return cmp.Or(follows, host.NotReturning(rec.WithFollower()), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), CheckAccepted(q.Accept))
+	return cmp.Or(follows, host.NotReturning(rec.WithFollower()), host.NotRestoring(rec),
+		svc.env.CheckProperties(q.AdminConfig), CheckAccepted(q.Accept))
 }
 
 // renumbersAll reports whether a return renumbers every topic that a request names.
